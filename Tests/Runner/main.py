@@ -30,6 +30,7 @@ def run_part(stage, part, shows_output):
     if parts.is_interrupted.is_set():
         return parts.Outcome(time.time(), time.time(), 0, "", [f"{part} did not run: the run was interrupted"], [])
     log = LOGS / (re.sub(r"[^\w.+]+", "-", f"{stage.name}-{part}")[:100] + ".log")
+    shows_output = shows_output and not part.is_background
     outcome = part.run(log, shows_output)
     text = f"{'FAILED' if outcome.failures else 'passed'} {outcome.ended - outcome.began:4.0f} s  {stage.name}: {part}"
     if outcome.failures and not shows_output:
@@ -46,9 +47,12 @@ def run_phase(chosen, lanes, failed):
         try:
             if lacking := failed & set(stage.needs):
                 raise LookupError(f"the stage {min(lacking)} failed")
-            work += [(stage, part) for part in stage.parts()]
+            is_background = stage.phase == Phase.BACKGROUND
+            work += [(stage, dataclasses.replace(part, is_background=is_background)) for part in stage.parts()]
         except (LookupError, OSError, subprocess.CalledProcessError) as error:
             rows[stage.name] = report.Row(stage.name, time.time(), time.time(), failures=[f"did not run: {error}"])
+    # A part with a long deadline takes long, so it begins first.
+    work.sort(key=lambda each: -each[1].seconds_max)
     with concurrent.futures.ThreadPoolExecutor(lanes) as pool:
         outcomes = pool.map(lambda each: run_part(*each, lanes == 1 or len(work) == 1), work)
         for (stage, _), outcome in zip(work, outcomes, strict=True):
@@ -58,12 +62,24 @@ def run_phase(chosen, lanes, failed):
 
 def run(chosen):
     """Runs the stages, and returns a row for each."""
-    rows = []
-    for phase in Phase:
-        if now := [stage for stage in chosen if stage.phase == phase]:
-            say(", ".join(stage.name for stage in now))
-            rows += run_phase(now, phase.lanes, {row.stage for row in rows if row.failures})
-    return rows
+    rows, later = [], []
+    waiting = [stage for stage in chosen if stage.phase == Phase.BACKGROUND]
+    parts.has_foreground.set()
+    with concurrent.futures.ThreadPoolExecutor(1) as background:
+        try:
+            for phase in Phase:
+                failed = {row.stage for row in rows if row.failures}
+                for stage in [each for each in waiting if set(each.needs) <= {row.stage for row in rows}]:
+                    say(f"{stage.name}, in the background")
+                    later.append(background.submit(run_phase, [stage], stage.phase.lanes, failed))
+                    waiting.remove(stage)
+                now = waiting if phase == Phase.BACKGROUND else [stage for stage in chosen if stage.phase == phase]
+                if now:
+                    say(", ".join(stage.name for stage in now))
+                    rows += run_phase(now, phase.lanes, failed)
+        finally:
+            parts.has_foreground.clear()
+    return rows + [row for each in later for row in each.result()]
 
 
 def filtered(options):
@@ -110,6 +126,7 @@ def main(arguments):
     LOGS.mkdir(parents=True, exist_ok=True)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, parts.interrupt)
+    parts.schedule_as_batch()
     rows = run(chosen)
     print(report.text(rows, stages.left_out(chosen)))
     if passed := [row.stage for row in rows if not row.failures]:

@@ -23,6 +23,8 @@ FAILURE = re.compile(r"^(?:✘ Test .* recorded an issue.*|(?:\S+ +)?FAILED\b.*|
 
 running = set()
 is_interrupted = threading.Event()
+# While this is set, parts in the background may get no processor time, so their deadlines do not run.
+has_foreground = threading.Event()
 
 
 @dataclasses.dataclass
@@ -42,6 +44,10 @@ class Part:
     environment: dict[str, str] = dataclasses.field(default_factory=dict)
     # A command that runs longer hangs. The run ends it, so that it can report the other stages.
     seconds_max: float = 1200
+    # It prints only when it makes progress, so each output starts that time again.
+    prints_progress: bool = False
+    # It gets only the processor time that other parts leave.
+    is_background: bool = False
     # Reads the output, and answers what failed although the command did not, and what was skipped.
     judge: Callable[[str], tuple[list[str], list[str]]] = lambda output: ([], re.findall(r"SKIPPED:? +(.*)", output))
 
@@ -52,40 +58,61 @@ class Part:
         """Runs the command to its end. Its output goes to the file `log`."""
         began = time.time()
         try:
-            status, seconds = self._wait(log, shows_output)
+            status, seconds, is_late = self._wait(log, shows_output)
         except OSError as error:
             return Outcome(began, time.time(), 0, "", [f"{self} cannot start: {error}"], [])
         output = log.read_text(encoding="utf-8", errors="replace")
         failures, skipped = self.judge(output)
         if status:
             named = list(dict.fromkeys(line[:300] for line in FAILURE.findall(output)))
-            is_late = time.time() - began > self.seconds_max
-            how = f"was ended after {self.seconds_max:.0f} s" if is_late else f"ended with status {status}"
+            limit = f"{self.seconds_max:.0f} s{' without output' if self.prints_progress else ''}"
+            how = f"was ended after {limit}" if is_late else f"ended with status {status}"
             failures = [*named, *failures, f"{self} {how}"]
         return Outcome(began, time.time(), seconds, output, failures, skipped)
 
     def _wait(self, log, shows_output):
+        command = [*lowest_priority(), *self.command] if self.is_background else self.command
         # A group of its own, so that all that it has started can be ended with it.
         with log.open("wb") as file:
             process = subprocess.Popen(
-                self.command, cwd=REPOSITORY, env=os.environ | self.environment, stdin=subprocess.DEVNULL,
+                command, cwd=REPOSITORY, env=os.environ | self.environment, stdin=subprocess.DEVNULL,
                 stdout=file, stderr=subprocess.STDOUT, process_group=0)
         running.add(process.pid)
-        deadline = time.monotonic() + self.seconds_max
+        deadline, is_late = time.monotonic() + self.seconds_max, False
         with log.open("rb") as reader:
             while True:
                 ended, status, usage = os.wait4(process.pid, os.WNOHANG)
+                printed = reader.read()
                 if shows_output:
-                    sys.stdout.buffer.write(reader.read())
+                    sys.stdout.buffer.write(printed)
                     sys.stdout.flush()
                 if ended:
                     break
-                if time.monotonic() > deadline:
+                if (self.prints_progress and printed) or (self.is_background and has_foreground.is_set()):
+                    deadline = time.monotonic() + self.seconds_max
+                elif time.monotonic() > deadline:
+                    is_late = True
                     os.killpg(process.pid, signal.SIGKILL)
                 time.sleep(0.05)
         running.discard(process.pid)
         process.returncode = os.waitstatus_to_exitcode(status)
-        return process.returncode, usage.ru_utime + usage.ru_stime
+        return process.returncode, usage.ru_utime + usage.ru_stime, is_late
+
+
+def schedule_as_batch():
+    """A thread that wakes then preempts no other, which saves a tenth of the time of many nodes on two cores.
+
+    All parts inherit this policy.
+    """
+    try:
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    except OSError as error:
+        print(f"This system refuses batch scheduling ({error.strerror}), so the run takes a little longer.")
+
+
+def lowest_priority():
+    """The words before a command in the background. A batch thread preempts it only if it has the idle policy."""
+    return ["nice", "-n", "19", *(["chrt", "--idle", "0"] if os.sched_getscheduler(0) == os.SCHED_BATCH else [])]
 
 
 def interrupt(*_):

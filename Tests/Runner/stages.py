@@ -10,6 +10,7 @@ import swift_tests
 from parts import BUILT, OPTIMISED, Part
 
 BUILD_SECONDS_MAX = 3600
+PROCESSORS = len(os.sched_getaffinity(0))
 # The short form leaves out these stages, which check no safety rule. The last table names them.
 IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
 BY_HAND = ("examples", "tour", "release")
@@ -19,18 +20,21 @@ class Phase(enum.IntEnum):
     """The phases run one after the other. The parts of one phase run side by side, in lanes."""
 
     BUILD = enum.auto()
-    BUILD_OPTIMISED = enum.auto()
     # These keep a processor busy. None of them waits for an election.
     COMPUTE = enum.auto()
     # These have deadlines, and mostly wait.
     WAIT = enum.auto()
+    # Two suites at a time, so that one uses the processors while the other waits for its last tests.
+    PAIRED = enum.auto()
     # These fill the processors, and have deadlines too.
     ALONE = enum.auto()
+    # These only compute. They begin as soon as their builds have ended, and use the time that the others leave idle.
+    BACKGROUND = enum.auto()
 
     @property
     def lanes(self):
-        processors = len(os.sched_getaffinity(0))
-        return {Phase.COMPUTE: processors, Phase.WAIT: min(2 * processors, 8)}.get(self, 1)
+        return {Phase.COMPUTE: PROCESSORS, Phase.WAIT: min(2 * PROCESSORS, 8), Phase.PAIRED: 2,
+                Phase.BACKGROUND: PROCESSORS}.get(self, 1)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -95,11 +99,17 @@ def suite(name, what, folder, *options, phase=Phase.ALONE, packages=()):
     return Stage(name, what, phase, lambda: suites.parts(folder, *options), ("optimised",), ("python3-venv", *packages))
 
 
+def paired(name, what, folder, *options, workers=3, packages=()):
+    """A suite that runs beside another. `workers` is its number of tests at a time for two processors."""
+    count = workers * min(PROCESSORS, 4) // 2
+    return suite(name, what, folder, *options, "-n", str(count), phase=Phase.PAIRED, packages=packages)
+
+
 # In each phase, the stages with the longest parts begin first.
 SHORT = [
     Stage("build", "the program and the tests", Phase.BUILD,
           script("Cluster/build", "--tests", seconds_max=BUILD_SECONDS_MAX)),
-    Stage("style", "format, linters, layers, links, mutation patches", Phase.COMPUTE, style,
+    Stage("style", "format, linters, layers, links, mutation patches", Phase.BACKGROUND, style,
           packages=("patch", "shellcheck", "python3-venv")),
     tests("cores", "Raft, the state machine, the simulator", Phase.COMPUTE),
     tests("storage", "log, rows, chunks, certificates", Phase.COMPUTE, packages=("openssl",)),
@@ -109,10 +119,10 @@ SHORT = [
 ]
 
 LONG = [
-    Stage("optimised", "the fast program, and a release of it", Phase.BUILD_OPTIMISED,
+    Stage("optimised", "the fast program, and a release of it", Phase.COMPUTE,
           script("Tests/Runner/optimise", seconds_max=BUILD_SECONDS_MAX),
           packages=("binutils", "libsnappy-dev", "liblz4-dev", "libbz2-dev", "libgflags-dev")),
-    Stage("seeds", "400 simulated clusters, 200 pairs of sites", Phase.COMPUTE, seeds, ("optimised",)),
+    Stage("seeds", "400 simulated clusters, 200 pairs of sites", Phase.BACKGROUND, seeds, ("optimised",)),
     Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
           ("iproute2", "nftables")),
     tests("disasters", "two sites, damage and liars, in one process", Phase.WAIT),
@@ -124,12 +134,12 @@ LONG = [
             packages=("curl", "python3-venv")),
     outside("release", "the tarball in a bare Debian and Ubuntu", "sh", "-c",
             'exec Tests/release "$HOLDFAST_BIN"/*.tar.gz', packages=("mmdebstrap", "curl", "systemd")),
-    suite("backups", "backups and restores from outside", "Backups", packages=("age", "zstd")),
-    suite("everyday", "ordinary folders, text, disks and mishaps", "Everyday", "--seed", "1",
-          packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
-    suite("bucket", "a bucket as the home of chunks", "Bucket", "--seed", "1", packages=("age", "zstd")),
-    suite("gateways", "the real clients of the Hub, S3 and OCI", "Gateways", packages=("curl", "openssl")),
-    suite("followers", "followed directories, and the Python package", "Followers", packages=("strace",)),
+    paired("bucket", "a bucket as the home of chunks", "Bucket", "--seed", "1", workers=4, packages=("age", "zstd")),
+    paired("backups", "backups and restores from outside", "Backups", packages=("age", "zstd")),
+    paired("everyday", "ordinary folders, text, disks and mishaps", "Everyday", "--seed", "1",
+           packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
+    paired("gateways", "the real clients of the Hub, S3 and OCI", "Gateways", packages=("curl", "openssl")),
+    paired("followers", "followed directories, and the Python package", "Followers", packages=("strace",)),
     suite("watch", "status, slow nodes, spares, alerts, console, image", "Watch",
           packages=("buildah", "chromium-headless-shell", "iproute2", "mmdebstrap")),
     outside("tour", "the whole picture, as a newcomer sees it", "Cluster/tour", phase=Phase.ALONE,

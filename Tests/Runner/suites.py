@@ -11,7 +11,7 @@ def parts(suite, *options):
     report.unlink(missing_ok=True)
     # The report has the whole message of each failure. -rP leaves out the summary of pytest, which cuts them.
     command = [f"Tests/{suite}/run", *options, "-rP", f"--junitxml={report}"]
-    return [Part(command, " ".join(command[:-2]), {"HOLDFAST_BIN": str(OPTIMISED)},
+    return [Part(command, " ".join(command[:-2]), {"HOLDFAST_BIN": str(OPTIMISED)}, prints_progress=True,
                  judge=lambda output: judge(output, report))]
 
 

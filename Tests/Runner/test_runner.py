@@ -1,10 +1,13 @@
 """The runner must never call a run passed that has failed or has left tests out."""
 
+import os
 import sys
+import types
 
 import pytest
 
 import main
+import parts
 import report
 import stages
 import suites
@@ -44,6 +47,42 @@ def test_a_failure_stops_only_the_stages_that_need_the_failed_one(run_stages):
     assert "  broken: FAILED: the reason" in report.text(list(rows.values()), [])
 
 
+def test_a_background_stage_runs_beside_the_others_and_its_failure_counts(run_stages, tmp_path):
+    """Each end of a named pipe waits for the other. The deadline in the background is over from the start."""
+    pipe = tmp_path / "pipe"
+    rows = run_stages(
+        Stage("build", "", Phase.BUILD, script("mkfifo", str(pipe))),
+        Stage("broken", "", Phase.BUILD, script("false")),
+        Stage("hangs", "", Phase.BACKGROUND,
+              script("sh", "-c", f"nice >{pipe}; sleep infinity", name="it", seconds_max=0), ("build",)),
+        Stage("needy", "", Phase.BACKGROUND, script("true"), ("broken",)),
+        Stage("reads", "", Phase.WAIT, script("grep", "-x", "19", str(pipe))))
+    assert rows["reads"].failures == []
+    assert rows["hangs"].failures == ["it was ended after 0 s"]
+    assert rows["needy"].failures == ["did not run: the stage broken failed"]
+
+
+@pytest.mark.parametrize("prints_progress, ended_at, how", [(False, 11, "10 s"), (True, 41, "10 s without output")])
+def test_only_progress_extends_a_deadline(tmp_path, monkeypatch, prints_progress, ended_at, how):
+    """Each pause of the runner takes one simulated second. The command prints for 30 of them, and then hangs."""
+    log, seconds, kills, kill = tmp_path / "log", [], [], os.killpg
+
+    def pause(_):
+        seconds.append(".")
+        log.write_text("".join(seconds[:30]))
+
+    monkeypatch.setattr(parts, "time", types.SimpleNamespace(time=seconds.__len__, monotonic=seconds.__len__, sleep=pause))
+    monkeypatch.setattr(os, "killpg", lambda *arguments: (kills.append(len(seconds)), kill(*arguments)))
+    outcome = parts.Part(["sleep", "infinity"], "it", seconds_max=10, prints_progress=prints_progress).run(log, False)
+    assert (kills[0], outcome.failures) == (ended_at, [f"it was ended after {how}"])
+
+
+def test_a_campaign_of_no_minutes_is_named_as_left_out(monkeypatch):
+    for minutes, is_named in (("0", True), ("2", False)):
+        monkeypatch.setenv("HOLDFAST_CAMPAIGN_MINUTES", minutes)
+        assert any(line.startswith("campaign: ") for line in stages.left_out(stages.LONG)) == is_named
+
+
 def test_the_short_form_has_every_safety_check_and_names_what_it_leaves_out(run_stages, monkeypatch):
     monkeypatch.setattr(stages, "IS_SHORT", True)
     chosen = main.choose(["all"])
@@ -58,8 +97,8 @@ def test_the_table_has_the_failures_and_omissions_of_a_suite(run_stages, tmp_pat
     file, xml = tmp_path / "sample.py", tmp_path / "report.xml"
     file.write_text(SAMPLE)
     command = [sys.executable, "-m", "pytest", "-rP", "-o", "junit_logging=system-out", f"--junitxml={xml}", str(file)]
-    parts = script(*command, name="it", judge=lambda output: suites.judge(output, xml))
-    row = run_stages(Stage("suite", "", Phase.WAIT, parts))["suite"]
+    made = script(*command, name="it", judge=lambda output: suites.judge(output, xml))
+    row = run_stages(Stage("suite", "", Phase.WAIT, made))["suite"]
     assert row.tests == 2
     assert row.failures == ["test_fails: sample.py:4: ValueError: the reason", "it ended with status 1"]
     assert row.skipped == ["a part: it is long", "test_cannot_run: no program"]
