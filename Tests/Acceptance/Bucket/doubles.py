@@ -1,6 +1,7 @@
 """Clusters that the bucket can tell apart: originals, clones, restored and recovered ones."""
 
 import os
+import pathlib
 import pty
 import select
 import shutil
@@ -17,7 +18,7 @@ from harness.waits import eventually
 
 def apart(world, settings=BRIEF):
     """The environment of a node with these settings, whose connections begin at a loopback address of its own."""
-    library = compiled(INTERPOSER, world.work)
+    library = compiled(INTERPOSER, pathlib.Path(os.environ["LD_PRELOAD"]).parent)
     high, low = divmod(next(world.numbers), 250)
     return variables_of(settings) | {
         "LD_PRELOAD": f"{os.environ['LD_PRELOAD']}:{library}", "HOLDFAST_SOURCE": f"127.1.{high}.{low + 1}"}
