@@ -30,7 +30,7 @@ def run_part(stage, part, shows_output):
     if parts.is_interrupted.is_set():
         return parts.Outcome(time.time(), time.time(), 0, "", [f"{part} did not run: the run was interrupted"], [])
     log = LOGS / (re.sub(r"[^\w.+]+", "-", f"{stage.name}-{part}")[:100] + ".log")
-    shows_output = shows_output and not part.is_background
+    shows_output = shows_output and stage.phase != Phase.BACKGROUND
     outcome = part.run(log, shows_output)
     text = f"{'FAILED' if outcome.failures else 'passed'} {outcome.ended - outcome.began:4.0f} s  {stage.name}: {part}"
     if outcome.failures and not shows_output:
@@ -47,8 +47,7 @@ def run_phase(chosen, lanes, failed):
         try:
             if lacking := failed & set(stage.needs):
                 raise LookupError(f"the stage {min(lacking)} failed")
-            is_background = stage.phase == Phase.BACKGROUND
-            work += [(stage, dataclasses.replace(part, is_background=is_background)) for part in stage.parts()]
+            work += [(stage, part) for part in stage.parts()]
         except (LookupError, OSError, subprocess.CalledProcessError) as error:
             rows[stage.name] = report.Row(stage.name, time.time(), time.time(), failures=[f"did not run: {error}"])
     # A part with a long deadline takes long, so it begins first.

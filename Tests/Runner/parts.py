@@ -23,7 +23,7 @@ FAILURE = re.compile(r"^(?:✘ Test .* recorded an issue.*|(?:\S+ +)?FAILED\b.*|
 
 running = set()
 is_interrupted = threading.Event()
-# While this is set, parts in the background may get no processor time, so their deadlines do not run.
+# While this is set, parts that yield may get no processor time, so their deadlines do not run.
 has_foreground = threading.Event()
 
 
@@ -46,8 +46,8 @@ class Part:
     seconds_max: float = 1200
     # It prints only when it makes progress, so each output starts that time again.
     prints_progress: bool = False
-    # It gets only the processor time that other parts leave.
-    is_background: bool = False
+    # It gets only the processor time that other parts leave. So it must download nothing, which could time out.
+    yields: bool = False
     # Reads the output, and answers what failed although the command did not, and what was skipped.
     judge: Callable[[str], tuple[list[str], list[str]]] = lambda output: ([], re.findall(r"SKIPPED:? +(.*)", output))
 
@@ -71,7 +71,7 @@ class Part:
         return Outcome(began, time.time(), seconds, output, failures, skipped)
 
     def _wait(self, log, shows_output):
-        command = [*lowest_priority(), *self.command] if self.is_background else self.command
+        command = [*lowest_priority(), *self.command] if self.yields else self.command
         # A group of its own, so that all that it has started can be ended with it.
         with log.open("wb") as file:
             process = subprocess.Popen(
@@ -88,7 +88,7 @@ class Part:
                     sys.stdout.flush()
                 if ended:
                     break
-                if (self.prints_progress and printed) or (self.is_background and has_foreground.is_set()):
+                if (self.prints_progress and printed) or (self.yields and has_foreground.is_set()):
                     deadline = time.monotonic() + self.seconds_max
                 elif time.monotonic() > deadline:
                     is_late = True
@@ -111,7 +111,7 @@ def schedule_as_batch():
 
 
 def lowest_priority():
-    """The words before a command in the background. A batch thread preempts it only if it has the idle policy."""
+    """The words before a command that yields. A batch thread preempts it only if it has the idle policy."""
     return ["nice", "-n", "19", *(["chrt", "--idle", "0"] if os.sched_getscheduler(0) == os.SCHED_BATCH else [])]
 
 

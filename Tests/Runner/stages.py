@@ -28,7 +28,7 @@ class Phase(enum.IntEnum):
     PAIRED = enum.auto()
     # These fill the processors, and have deadlines too.
     ALONE = enum.auto()
-    # These only compute. They begin as soon as their builds have ended, and use the time that the others leave idle.
+    # These run beside the other phases, as soon as their builds have ended. Their long parts yield.
     BACKGROUND = enum.auto()
 
     @property
@@ -57,7 +57,7 @@ def script(*command, programs=None, **options):
 
 def style():
     return [
-        Part(["swift", "format", "lint", "--strict", "-r", "Sources", "Tests", "Package.swift"]),
+        Part(["swift", "format", "lint", "--strict", "-r", "Sources", "Tests", "Package.swift"], yields=True),
         Part(["Tests/lint"]),
         Part(["Tests/layers"]),
         Part(["Tests/links"]),
@@ -67,7 +67,7 @@ def style():
 
 
 def seeds():
-    return [Part(["Tests/Runner/seeds", kind], environment={"HOLDFAST_BIN": str(OPTIMISED)})
+    return [Part(["Tests/Runner/seeds", kind], environment={"HOLDFAST_BIN": str(OPTIMISED)}, yields=True)
             for kind in ("one", "two", "spares", "bucket", "buckets")]
 
 

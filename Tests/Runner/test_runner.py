@@ -54,7 +54,7 @@ def test_a_background_stage_runs_beside_the_others_and_its_failure_counts(run_st
         Stage("build", "", Phase.BUILD, script("mkfifo", str(pipe))),
         Stage("broken", "", Phase.BUILD, script("false")),
         Stage("hangs", "", Phase.BACKGROUND,
-              script("sh", "-c", f"nice >{pipe}; sleep infinity", name="it", seconds_max=0), ("build",)),
+              script("sh", "-c", f"nice >{pipe}; sleep infinity", name="it", seconds_max=0, yields=True), ("build",)),
         Stage("needy", "", Phase.BACKGROUND, script("true"), ("broken",)),
         Stage("reads", "", Phase.WAIT, script("grep", "-x", "19", str(pipe))))
     assert rows["reads"].failures == []
@@ -71,7 +71,8 @@ def test_only_progress_extends_a_deadline(tmp_path, monkeypatch, prints_progress
         seconds.append(".")
         log.write_text("".join(seconds[:30]))
 
-    monkeypatch.setattr(parts, "time", types.SimpleNamespace(time=seconds.__len__, monotonic=seconds.__len__, sleep=pause))
+    clock = types.SimpleNamespace(time=seconds.__len__, monotonic=seconds.__len__, sleep=pause)
+    monkeypatch.setattr(parts, "time", clock)
     monkeypatch.setattr(os, "killpg", lambda *arguments: (kills.append(len(seconds)), kill(*arguments)))
     outcome = parts.Part(["sleep", "infinity"], "it", seconds_max=10, prints_progress=prints_progress).run(log, False)
     assert (kills[0], outcome.failures) == (ended_at, [f"it was ended after {how}"])
