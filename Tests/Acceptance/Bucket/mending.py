@@ -182,5 +182,7 @@ def test_a_drill_looks_in_the_bucket_also_if_an_older_backup_has_the_version(wor
     site.write("key")
     backup = site.back_up("--exclude", "*")["id"]
     same(site.json("backup", "verify", backup, "--level", "drill")["versionsInBucket"], 1, "the drill has found")
+    # Otherwise the leader may repair the bucket from the older backup before the drill looks.
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "chunks/" in request.name else None
     home.liar.change(dict.fromkeys(objects))
     site("backup", "verify", backup, "--level", "drill", status=1, says="lacks parts of m@1")
