@@ -210,8 +210,10 @@ def test_two_sites_with_small_caches_mend_each_other_and_fail_over(world):
     expect(not [each for each in second.changes(since) if "chunks/" in each.name], "a drill has changed the bucket")
 
     drop_cache(primary, primary.nodes[0])
+    first.liar.hook = lambda request: "denied" if request.method == "PUT" and "chunks/" in request.name else None
     first.liar.change(dict.fromkeys(first.largest(2)))
     primary("bucket", "check", status=1)
+    first.liar.hook = None
     seldom("the other site had mended them", lambda: status(primary)["badObjects"] == 0)
     primary.holds(primary.state)
     primary.nodes[0].kill()
