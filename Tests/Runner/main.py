@@ -64,7 +64,7 @@ def run(chosen):
     rows, later = [], []
     waiting = [stage for stage in chosen if stage.phase == Phase.BACKGROUND]
     parts.has_foreground.set()
-    with concurrent.futures.ThreadPoolExecutor(1) as background:
+    with concurrent.futures.ThreadPoolExecutor() as background:
         try:
             for phase in Phase:
                 failed = {row.stage for row in rows if row.failures}
@@ -72,12 +72,13 @@ def run(chosen):
                     say(f"{stage.name}, in the background")
                     later.append(background.submit(run_phase, [stage], stage.phase.lanes, failed))
                     waiting.remove(stage)
-                now = waiting if phase == Phase.BACKGROUND else [stage for stage in chosen if stage.phase == phase]
-                if now:
+                if phase != Phase.BACKGROUND and (now := [stage for stage in chosen if stage.phase == phase]):
                     say(", ".join(stage.name for stage in now))
                     rows += run_phase(now, phase.lanes, failed)
         finally:
             parts.has_foreground.clear()
+    if waiting:
+        raise ValueError(f"the stage {waiting[0].name} needs one that does not run in the foreground")
     return rows + [row for each in later for row in each.result()]
 
 

@@ -20,7 +20,7 @@ class Phase(enum.IntEnum):
     """The phases run one after the other. The parts of one phase run side by side, in lanes."""
 
     BUILD = enum.auto()
-    # These keep a processor busy. None of them waits for an election.
+    # These keep a processor busy. None of them may start the program, which `optimised` links again meanwhile.
     COMPUTE = enum.auto()
     # These have deadlines, and mostly wait.
     WAIT = enum.auto()

@@ -62,6 +62,11 @@ def test_a_background_stage_runs_beside_the_others_and_its_failure_counts(run_st
     assert rows["needy"].failures == ["did not run: the stage broken failed"]
 
 
+def test_a_background_stage_that_cannot_begin_is_not_dropped(run_stages):
+    with pytest.raises(ValueError, match="the stage needy"):
+        run_stages(Stage("needy", "", Phase.BACKGROUND, script("true"), ("absent",)))
+
+
 @pytest.mark.parametrize("prints_progress, ended_at, how", [(False, 11, "10 s"), (True, 41, "10 s without output")])
 def test_only_progress_extends_a_deadline(tmp_path, monkeypatch, prints_progress, ended_at, how):
     """Each pause of the runner takes one simulated second. The command prints for 30 of them, and then hangs."""

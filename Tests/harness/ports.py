@@ -9,6 +9,8 @@ import socket
 import threading
 
 LOWEST, BLOCK_PORTS = 12_000, 200
+# The released stores listen here at other loopback addresses, which a node at 0.0.0.0 would collide with.
+RELEASED_PORT = 29_448
 # The first port of each block stays bound until this process ends. So no other process uses the block.
 reservations = []
 lock = threading.Lock()
@@ -34,7 +36,7 @@ def unused_ports():
         if reservation := bound(first):
             reservations.append(reservation)
             for port in range(first + 1, first + BLOCK_PORTS):
-                if probe := bound(port):
+                if port != RELEASED_PORT and (probe := bound(port)):
                     probe.close()
                     yield port
     raise OSError(f"no block of ports is free from {LOWEST} up to {ephemeral}")
