@@ -37,7 +37,8 @@ struct KeptSeedsTests {
         "a cluster with a bucket that dies without a rule for deleting lives with it",
         arguments: [
             (1, "bucket-deletes-what-has-a-row, bucket-forgets-what-is-named, bucket-owned-by-a-copy"),
-            (14, "bucket-ignores-holds, bucket-name-used-twice"),
+            (1, "bucket-name-used-twice"),
+            (81, "bucket-ignores-holds"),
         ] as [(UInt64, String)])
     func keptBucket(_ seed: UInt64, _ mutations: String) {
         let violation = Storm.ofBucket(seed).violation
