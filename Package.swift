@@ -216,7 +216,7 @@ if let index = Context.environment["HOLDFAST_TEST_INDEX"] {
             } else if target.path?.hasPrefix("Tests/") == true, !simulator.contains(target.name) {
                 ["-Onone", "-enable-testing"]
             } else if target.name == "HoldfastCLI" {
-                // It only parses and prints, so optimising it takes longer than the tests would gain.
+                // Optimising this module takes minutes, and makes the tests only slightly faster.
                 ["-Onone", "-enable-testing"]
             } else {
                 ["-enable-testing"]

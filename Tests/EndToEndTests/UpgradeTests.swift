@@ -251,7 +251,7 @@ private final class UpgradeLoad: Sendable {
         }
     }
 
-    /// Waits until each client has written so often in all. The deadline is for each put, so only a stall fails.
+    /// Waits until each client has made `number` puts in total. Each put has its own deadline.
     func reach(_ number: Int) async throws {
         while case let done = try count, done < number {
             try await eventually("put \(done + 1) of \(number)") { try count > done }

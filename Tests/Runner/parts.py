@@ -44,7 +44,7 @@ class Part:
     environment: dict[str, str] = dataclasses.field(default_factory=dict)
     # A command that runs longer hangs. The run ends it, so that it can report the other stages.
     seconds_max: float = 1200
-    # It prints only when it makes progress, so each output starts that time again.
+    # The command prints only when it makes progress, so any output renews its deadline.
     prints_progress: bool = False
     # It gets only the processor time that other parts leave. So it must download nothing, which could time out.
     yields: bool = False
@@ -100,7 +100,7 @@ class Part:
 
 
 def schedule_as_batch():
-    """A thread that wakes then preempts no other, which saves a tenth of the time of many nodes on two cores.
+    """Stops waking threads from preempting others. This saves processor time when many nodes share few cores.
 
     All parts inherit this policy.
     """
@@ -111,7 +111,7 @@ def schedule_as_batch():
 
 
 def lowest_priority():
-    """The words before a command that yields. A batch thread preempts it only if it has the idle policy."""
+    """The prefix that gives a command the lowest priority. With batch scheduling, `nice` alone is not enough."""
     return ["nice", "-n", "19", *(["chrt", "--idle", "0"] if os.sched_getscheduler(0) == os.SCHED_BATCH else [])]
 
 
