@@ -30,8 +30,7 @@ struct History: Sendable {
     func meaning(of revision: String) -> Meaning {
         switch Resolver.meaning(of: revision, among: versions.map(\.resolvable), wasPushed: wasPushed) {
         case .version(let index): return .version(versions[index])
-        case .upstream(let kept):
-            return .upstream(kept: kept.map { versions[$0] }.filter { !isPullRequest($0, posingAs: revision) })
+        case .upstream(let kept): return .upstream(kept: kept.map { versions[$0] })
         case .empty: return .empty
         case .nothing:
             guard Catalog.isCommit(Resolver.word(of: revision)),
@@ -40,16 +39,6 @@ struct History: Sendable {
             else { return .nothing }
             return .version(pins[index])
         }
-    }
-
-    /// A stranger can choose the first digits of a pull request's commit, and a number such as 20240101 may be a tag that
-    /// was never fetched.
-    private func isPullRequest(_ version: ModelVersion, posingAs revision: String) -> Bool {
-        guard revision.allSatisfy({ $0.isNumber }), let commit = version.fetchedCommit else { return false }
-        let names: [String] = versions.filter { $0.fetchedCommit == commit }.compactMap { $0.fetched?.revision }
-        // A read by another part of its ID does not make the commit the owner's.
-        let refs = names.filter { $0 == revision || !commit.hasPrefix($0.lowercased()) }
-        return !refs.isEmpty && refs.allSatisfy { $0.hasPrefix("refs/pr/") }
     }
 
     /// Whether the cluster has all files of this fetched version's commit.
@@ -88,8 +77,9 @@ extension [ModelVersion] {
     /// What the upstream has last called the model of these versions. That outlasts their deletion, because another name
     /// may still point here.
     var ownName: String? {
-        filter { $0.fetched?.upstreamName != nil }.max { $0.revision < $1.revision }?.fetched?
-            .upstreamName
+        let named = filter { $0.fetched?.upstreamName != nil }.sorted { $0.revision < $1.revision }
+        // A commit from a backup knows an older name than a listing does.
+        return (named.last(where: \.isPartial) ?? named.last)?.fetched?.upstreamName
     }
 }
 

@@ -11,6 +11,7 @@ package struct FetchedVersion: Sendable {
     package static let revisionLabel = "hf-revision"
     package static let upstreamNameLabel = "hf-name"
     package static let sameAsLabel = "hf-same-as"
+    package static let rankOnMainLabel = "hf-main"
 
     package static let partialPrefix = "partial-"
     package static let listingPrefix = partialPrefix + "list-"
@@ -22,10 +23,13 @@ package struct FetchedVersion: Sendable {
     package let isPartial: Bool
     /// For a listing: the branch, tag or commit that was asked for, as `Resolver.spelling(of:)` spells it.
     package let revision: String?
-    /// For a listing: what the upstream calls the model. Release 0.2.0 does not record it.
+    /// For a listing, and a commit that has left its listings behind: what the upstream calls the model. Release 0.2.0 does not record it.
     package let upstreamName: String?
     /// For a pointer: the model that keeps the files.
     package let sameAs: String?
+    /// For a commit of `main` that has left its listings behind: higher if `main` has named it later. It begins with
+    /// the newest date that `main` had reached, so it sorts among dates, and a rollback outranks what it took back.
+    package let rankOnMain: String?
 
     /// Nil for a version that was pushed.
     package init?(name: String, version: String, labels: [String: String]) {
@@ -35,6 +39,7 @@ package struct FetchedVersion: Sendable {
         self.commit = commit
         date = labels[Self.dateLabel] ?? ""
         revision = version.hasPrefix(Self.listingPrefix) ? Resolver.spelling(of: labels[Self.revisionLabel] ?? "") : nil
+        rankOnMain = labels[Self.rankOnMainLabel]
         upstreamName = labels[Self.upstreamNameLabel]
         sameAs = version.hasPrefix(Self.pointerName) ? labels[Self.sameAsLabel] : nil
     }
@@ -42,17 +47,28 @@ package struct FetchedVersion: Sendable {
     /// The labels that change when it comes back from a backup, a bucket or an orphan, so that no branch moves by that.
     ///
     /// - Parameters:
-    ///   - left: the listings of its model that do not come with it.
+    ///   - left: the listings of its model that do not come with it, by the numbers of their uploads.
     ///   - newer: the listings of its model where it arrives that were published after it, the last one last.
-    package func labels(leaving left: [FetchedVersion], joining newer: [FetchedVersion]) -> [String: String] {
+    package func labels(leaving left: [(upload: UInt64, version: FetchedVersion)], joining newer: [FetchedVersion])
+        -> [String: String]
+    {
         if let revision {
             let spellings = Resolver.spellings(of: revision, among: newer.reversed() + [self])
             var labels = newer.contains { spellings.contains($0.revision ?? "") } ? [Self.revisionLabel: commit] : [:]
             labels[Self.upstreamNameLabel] = newer.compactMap(\.upstreamName).last
             return labels
         }
-        let revisions = left.filter { $0.commit == commit }.compactMap(\.revision)
-        guard !isPartial, !revisions.contains(Resolver.main), let other = revisions.first else { return [:] }
-        return [Resolver.refLabel: other]
+        guard !isPartial else { return [:] }
+        let listings = left.filter { $0.version.revision != nil }.sorted { $0.upload < $1.upload }
+        let onMain = listings.filter { $0.version.revision == Resolver.main }
+        var labels: [String: String] = [:]
+        labels[Self.upstreamNameLabel] = listings.compactMap(\.version.upstreamName).last
+        if let last = onMain.lastIndex(where: { $0.version.commit == commit }) {
+            let (reached, number) = (onMain[...last].map(\.version.date).max() ?? date, String(onMain[last].upload))
+            labels[Self.rankOnMainLabel] = "\(reached) \(String(repeating: "0", count: 20 - number.count))\(number)"
+        } else {
+            labels[Resolver.refLabel] = listings.first { $0.version.commit == commit }?.version.revision
+        }
+        return labels
     }
 }

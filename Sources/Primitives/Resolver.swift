@@ -26,6 +26,8 @@ package enum Resolver {
         package var fetched: FetchedVersion?
         /// The value of `refLabel`.
         package var ref: String?
+        /// Whether `parentLabel` names a version.
+        package var hasParent: Bool
         /// Higher for a version that was published later.
         package var order: UInt64
         package var isDeleted: Bool
@@ -40,6 +42,7 @@ package enum Resolver {
             fetched = FetchedVersion(name: name, version: word, labels: labels)
             (self.word, ref, self.order) = (word, labels[refLabel], order)
             (self.isDeleted, self.isRetired) = (isDeleted, isRetired)
+            hasParent = labels[parentLabel]?.isEmpty == false
         }
 
         /// The tag as which a Hub client has made it.
@@ -89,7 +92,7 @@ package enum Resolver {
     /// The index of the version that `latest` names among all versions of one model, deleted listings included.
     ///
     /// A whole commit that came without a listing was put there on purpose, such as from a backup. Unless it has a `ref`,
-    /// it ranks below all that `main` has named, by its date.
+    /// it ranks below all that `main` has named, by `FetchedVersion.rankOnMain` or else by its date.
     ///
     /// - Parameter precedes: the order of the names of pushed versions.
     package static func latest(among all: [Version], precedes: (String, String) -> Bool) -> Int? {
@@ -105,8 +108,8 @@ package enum Resolver {
             // A deleted listing counts for a commit that is undeleted, but not for one that a read has fetched again.
             let fetchedAt = earlier.filter { !$0.isDeleted }.map(\.order).min() ?? 0
             let named = own.filter { $0.fetched?.revision == main && $0.order >= fetchedAt }.map(\.order).max()
-            guard named != nil || version.ref == nil && earlier.isEmpty else { return nil }
-            return (index, (named ?? 0, fetched.date, version.order))
+            guard named != nil || fetched.rankOnMain != nil || version.ref == nil && earlier.isEmpty else { return nil }
+            return (index, (named ?? 0, fetched.rankOnMain ?? fetched.date, version.order))
         }.max { $0.rank < $1.rank }?.index
     }
 
@@ -156,24 +159,29 @@ package enum Resolver {
             let ids = found.map {
                 all[$0].fetched.flatMap { $0.commit.hasPrefix(digits) ? $0.commit : nil } ?? all[$0].root
             }
-            return Set(ids).count == 1 ? found.first : nil
+            guard Set(ids).count == 1, let first = found.first, !mayPose(all[first], as: digits, among: all) else {
+                return nil
+            }
+            return first
         }
         // A pin holds even after somebody has pushed the name.
         if let pinned = commit(digitsMin: 40) { return .version(pinned) }
-        for name in [revision, word] {
-            let named = wholes.last { all[$0].word == name || all[$0].aliases.contains(name) }
-            if let named = named ?? wholes.last(where: { all[$0].tag == name }) { return .version(named) }
-        }
-        if wasPushed, word == "latest" || word == main, let latest { return .version(latest) }
-        if wasPushed, revision == word, let found = commit(digitsMin: 7) { return .version(found) }
-        guard !wasPushed else { return word == main && wholes.contains { all[$0].ref != nil } ? .empty : .nothing }
-        var commits: Set<String?> = []
         let spelling = spelling(of: revision)
+        let (mayBeTag, mayBeBranch) = (!spelling.hasPrefix(branchPrefix), !spelling.hasPrefix(tagPrefix))
+        for name in [revision, word] {
+            let named = wholes.last {
+                mayBeTag && all[$0].word == name || mayBeBranch && all[$0].aliases.contains(name)
+            }
+            if let named = named ?? wholes.last(where: { mayBeTag && all[$0].tag == name }) { return .version(named) }
+        }
+        if wasPushed, mayBeBranch, word == "latest" || word == main, let latest { return .version(latest) }
+        if wasPushed, revision == word, let found = commit(digitsMin: 7) { return .version(found) }
+        guard !wasPushed else { return spelling == main && awaitsFirstCommit(all) ? .empty : .nothing }
+        var commits: Set<String?> = []
         let spellings = spellings(of: spelling, among: listings.compactMap { all[$0].fetched })
         let listed = listings.filter { spellings.contains(all[$0].fetched?.revision ?? "") }
         // The upstream may have a branch or a tag called `latest`, which comes first.
         let meansLatest = spelling == main || spelling == "latest" && listed.isEmpty
-        // A stranger can choose the first digits of a pull request's commit, so a tag such as 20240101 comes first too.
         let other = meansLatest ? latest : listed.isEmpty && revision == word ? commit(digitsMin: 5) : nil
         // It stands where its newest listing stood, even if that was deleted.
         let place = all.filter {
@@ -182,6 +190,24 @@ package enum Resolver {
         var kept = listed
         if let other { kept.insert(other, at: listed.count { all[$0].order >= place ?? 0 }) }
         return .upstream(kept: kept.filter { commits.insert(all[$0].fetched?.commit).inserted })
+    }
+
+    /// Whether these first digits of a fetched commit may be meant as a tag, such as 20240101 or e1000. A stranger can
+    /// choose them for a pull request, so they count only if a branch or a tag has named the commit.
+    private static func mayPose(_ version: Version, as digits: String, among all: [Version]) -> Bool {
+        let digitsMin = digits.allSatisfy(\.isNumber) ? 15 : 7
+        guard let commit = version.fetched?.commit, digits.count < digitsMin else { return false }
+        let names: [String] = all.filter { $0.fetched?.commit == commit }.compactMap {
+            $0.fetched?.revision ?? $0.ref ?? $0.fetched?.rankOnMain.map { _ in main }
+        }
+        return !names.isEmpty && names.allSatisfy { $0.hasPrefix("refs/pr/") || commit.hasPrefix($0.lowercased()) }
+    }
+
+    /// Whether the model has begun on another branch than `main`. A `main` that was deleted or retired is not empty:
+    /// a client would take a download of no files for a success.
+    private static func awaitsFirstCommit(_ all: [Version]) -> Bool {
+        let last = all.filter { $0.ref == nil || $0.ref == branchPrefix + main }.map(\.order).max() ?? 0
+        return all.contains { !$0.isDeleted && $0.order > last && !$0.hasParent }
     }
 
     /// The spellings that mean the same branch or tag as this one, as far as these listings show, which

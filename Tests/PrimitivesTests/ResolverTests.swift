@@ -97,7 +97,56 @@ import Testing
         model.fetch("1", as: "22222222")
         model.fetch("2", as: "refs/pr/7")
         for revision in ["22222222", "refs/tags/22222222"] { #expect(model.meaning(revision) == ["upstream", "11"]) }
-        #expect(model.meaning("refs/tags/2222222") == ["upstream"] && model.meaning("2222222") == ["upstream", "22"])
+        #expect(model.meaning("refs/tags/2222222") == ["upstream"])
+    }
+
+    @Test(arguments: [false, true]) func `a pull request does not answer for what may be a tag`(wasPushed: Bool) {
+        var model = Model()
+        model.fetch("2", as: "refs/pr/7")
+        model.fetch("3", as: String(repeating: "3", count: 40))
+        model.fetch("e", as: "refs/pr/8")
+        model.fetch("4", as: "dev")
+        func commits(_ words: String...) -> [String] {
+            words.flatMap { model.meaning($0, wasPushed: wasPushed) }.filter { $0 != "upstream" }
+        }
+        #expect(commits("22222222", "33333333", "eeeee").isEmpty)
+        #expect(commits("222222222222222", "eeeeeee", "4444444") == ["22", "ee", "44"])
+    }
+
+    @Test func `a prefix tells a branch from a tag of a pushed model`() {
+        var model = Model()
+        model.add("v1")
+        model.all[0].aliases = ["dev"]
+        for revision in ["refs/heads/dev", "refs/tags/v1", "refs/heads/main"] {
+            #expect(model.meaning(revision, wasPushed: true) == ["v1"])
+        }
+        for revision in ["refs/tags/dev", "refs/heads/v1", "refs/tags/main"] {
+            #expect(model.meaning(revision, wasPushed: true).isEmpty)
+        }
+    }
+
+    @Test func `a main that was deleted is missing, and empty only if the model begins again`() {
+        var model = Model()
+        model.add("1", isDeleted: true)
+        model.add("v1", ["holdfast.ref": "refs/tags/v1", "holdfast.parent": "1"])
+        #expect(model.meaning("main", wasPushed: true).isEmpty)
+        model.add("2", ["holdfast.ref": "refs/heads/dev", "holdfast.parent": ""])
+        #expect(model.meaning("main", wasPushed: true) == ["empty"])
+    }
+
+    @Test func `commits that leave their listings behind keep their order on main`() {
+        var (source, target) = (Model(), Model())
+        source.fetch("1", as: "main")
+        source.fetch("2", as: "main")
+        source.fetch("1", as: "main", whole: false)
+        source.fetch("3", as: "refs/pr/3")
+        let left = source.all.compactMap { each in each.fetched.map { (upload: each.order, version: $0) } }
+        target.fetch("1", as: "v1", whole: false)
+        for (_, whole) in left where !whole.isPartial {
+            let own = ["holdfast.fetched": "m", "hf-commit": whole.commit, "hf-date": whole.date]
+            target.add(whole.commit, own.merging(whole.labels(leaving: left, joining: [])) { $1 })
+        }
+        #expect(target.latest == "11")
     }
 
     @Test func `branches and tags of Hub clients are never latest`() {

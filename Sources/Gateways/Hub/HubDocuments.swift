@@ -135,7 +135,7 @@ struct HubRefs: Codable, Sendable {
     var pullRequests: [Ref]?
 
     /// - Parameter upstream: without it, each revision that was fetched stands as a branch.
-    init(main: String, _ history: History, empty: Set<String>, upstream: HubRefs?) {
+    init(main: String?, _ history: History, empty: Set<String>, upstream: HubRefs?) {
         func refs(_ prefix: String, _ all: [(name: String, commit: String)]) -> [Ref] {
             var seen: Set<String> = []
             return all.filter { seen.insert($0.name).inserted }.map {
@@ -151,7 +151,8 @@ struct HubRefs: Codable, Sendable {
         let others =
             empty.sorted().map { (name: $0, commit: HubUploads.emptyCommit) }
             + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched)
-        branches = refs(Resolver.branchPrefix, [(Resolver.main, main)] + aliases.sorted { $0.name < $1.name } + others)
+        let first: [(name: String, commit: String)] = main.map { [(Resolver.main, $0)] } ?? []
+        branches = refs(Resolver.branchPrefix, first + aliases.sorted { $0.name < $1.name } + others)
         tags = refs(
             Resolver.tagPrefix,
             versions.map { ($0.tag, $0.commit) } + (upstream?.tags ?? []).map { ($0.name, $0.targetCommit) })

@@ -36,6 +36,24 @@ extension HubDoor {
         return try await list(nodes, of: snapshot, expanded: question.expand == true, visit.renewed(), as: caller)
     }
 
+    /// The branches and tags of a model, which need not have a `main`.
+    func refs(of name: String, _ visit: Visit, as caller: Store) async throws -> WebResponse {
+        let main: Result<String, Refusal>
+        do {
+            main = .success(try await snapshot(of: name, at: Resolver.main, visit, as: caller).commit)
+        } catch let refusal as Refusal where refusal.status == .notFound {
+            main = .failure(refusal)
+        }
+        return try await visit.inTime {
+            guard let history = try await catalog.history(of: name, as: caller) else { throw Refusal.noModel(name) }
+            if history.versions.allSatisfy(\.isDeleted) { _ = try main.get() }
+            let theirs = try await pullThrough.refs(
+                in: history, withPullRequests: visit.query.isOn("include_prs"))
+            let empty = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
+            return try .json(HubRefs(main: try? main.get(), history, empty: empty, upstream: theirs))
+        }
+    }
+
     /// One page of the models that the caller may read, each at its branch `main`.
     func models(_ visit: Visit, as caller: Store) async throws -> WebResponse {
         try visit.allow([.GET, .HEAD])

@@ -89,6 +89,7 @@ struct HubDoor: Sendable {
             throw Self.unknown(visit.path)
         }
         try visit.allow(action == "paths-info" ? [.POST] : [.GET, .HEAD])
+        if action == "refs" { return try await refs(of: name, visit, as: caller) }
         let snapshot = try await snapshot(
             of: name, at: action == "auth-check" ? "main" : address.revision, visit, as: caller)
         switch action {
@@ -99,16 +100,6 @@ struct HubDoor: Sendable {
             return try await list(nodes, of: snapshot, expanded: visit.query.isOn("expand"), visit, as: caller)
         case "paths-info":
             return try await paths(of: snapshot, visit, as: caller)
-        case "refs":
-            return try await visit.inTime {
-                guard let history = try await catalog.history(of: name, as: caller) else { throw Refusal.noModel(name) }
-                let isFetched = history.home.fetched != nil
-                let theirs =
-                    isFetched
-                    ? try await pullThrough.refs(in: history, withPullRequests: visit.query.isOn("include_prs")) : nil
-                let empty = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
-                return try .json(HubRefs(main: snapshot.commit, history, empty: empty, upstream: theirs))
-            }
         case "commits":
             return try await commits(through: snapshot, visit, as: caller)
         case "auth-check":

@@ -54,7 +54,7 @@ extension PullThrough {
 
     /// The upstream's branches and tags; nil if it does not say them.
     func refs(in history: History, withPullRequests: Bool) async throws -> HubRefs? {
-        guard let upstream, !history.wasPushed else { return nil }
+        guard let upstream, !history.wasPushed, history.home.fetched != nil else { return nil }
         let key = ModelReference(name: history.name.lowercased(), version: withPullRequests ? "refs/pr" : "refs")
         let job = try branches.refs.job(key, keeping: { _ in upstream.refreshInterval }) { [self] in
             try await attempt(key) {

@@ -135,7 +135,7 @@ extension BucketKeeper {
 
     /// What was fetched of a model and stays in the bucket, and the cluster's listings of it in their order.
     private func listings(of name: String, among all: [Found], without wanted: Set<String>, _ record: BucketRecord)
-        async throws(Refusal) -> (left: [FetchedVersion], present: [StoredVersion])
+        async throws(Refusal) -> (left: [(upload: UInt64, version: FetchedVersion)], present: [StoredVersion])
     {
         guard !all.isEmpty else { return ([], []) }
         let present = try await read(record) { _, rows in
@@ -143,7 +143,10 @@ extension BucketKeeper {
                 $0.fetched?.revision != nil
             }.sorted { $0.publishedRevision < $1.publishedRevision }
         }
-        return (all.filter { !wanted.contains($0.version.version) }.compactMap(\.version.fetched), present)
+        let left: [StoredVersion] = all.map(\.version).filter { !wanted.contains($0.version) }
+        return (
+            left.compactMap { each in each.fetched.map { (upload: each.record.uploadNumber, version: $0) } }, present
+        )
     }
 
     /// Nil if one history has had all these versions of a model.
