@@ -15,6 +15,8 @@ package enum Resolver {
     package static let refLabel = "holdfast.ref"
     /// The label that names the version which a commit follows. Without it, a commit follows the previous one of `main`.
     package static let parentLabel = "holdfast.parent"
+    /// The label with the name of the token that has committed a version through the Hub API.
+    package static let authorLabel = "hf-author"
     /// `v1.0` and this and a number sort behind `v1.0`, and before `v1.0-fp16`, `v1.0.1` and `v1.1`.
     package static let versionInfix = "-0.hub."
     package static let branchPrefix = "refs/heads/"
@@ -122,6 +124,15 @@ package enum Resolver {
         /// The branch `main` before its first commit.
         case empty
         case nothing
+    }
+
+    /// The parts around the last `versionInfix` of a version's name, if a whole number follows it.
+    package static func numbered(_ word: String) -> (stem: String, number: UInt64)? {
+        let digits = String(word.reversed().prefix { $0 != "." }.reversed())
+        guard word.hasSuffix(versionInfix + digits), digits.count <= 18, let number = UInt64(digits),
+            String(number) == digits
+        else { return nil }
+        return (String(word.dropLast(versionInfix.count + digits.count)), number)
     }
 
     /// The short spelling of a revision.

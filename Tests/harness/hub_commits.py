@@ -20,6 +20,17 @@ def commit(door, name, *changes, branch="main", status=200, **header):
     return door.request("POST", f"/api/models/{name}/commit/{branch}", body.encode(), status=status)
 
 
+def slow_commit(door, name, meanwhile, change, branch="main"):
+    """Calls `meanwhile` when the server has looked at the branch, and reads the body."""
+    def body():
+        yield json.dumps({"key": "header", "value": {"summary": "a commit"}}).encode() + b"\n"
+        # No socket holds so much, and the server skips a blank line.
+        yield b" " * (16 << 20) + b"\n"
+        meanwhile()
+        yield json.dumps({"key": change[0], "value": change[1]}).encode()
+    return door.request("POST", f"/api/models/{name}/commit/{branch}", body(), status=None)
+
+
 def address(door, name, data, status=200):
     """Where Git LFS sends these bytes. None if the server has them."""
     asked = {"operation": "upload", "objects": [{"oid": sha(data), "size": len(data)}]}

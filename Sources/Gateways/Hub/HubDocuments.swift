@@ -101,7 +101,7 @@ struct HubCommit: Encodable {
     init(_ version: ModelVersion) {
         let message = version.message.isEmpty ? "Version \(version.version)" : version.message
         self.init(version.commit, message: message, milliseconds: version.publishedMilliseconds)
-        authors = version.labels[Committer.authorLabel].map { [["user": $0]] } ?? []
+        authors = version.labels[Resolver.authorLabel].map { [["user": $0]] } ?? []
     }
 
     /// The same with `formatted`.

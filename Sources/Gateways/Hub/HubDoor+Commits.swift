@@ -54,7 +54,7 @@ extension [ModelVersion] {
         var seen: Set<String> = []
         var main = sorted { $0.revision < $1.revision }.filter { $0.resolvable.ref == nil && !$0.isFetched }
             .filter {
-                seen.insert($0.commit).inserted || UInt64($0.version) != nil || $0.labels[Committer.authorLabel] != nil
+                seen.insert($0.commit).inserted || UInt64($0.version) != nil || $0.labels[Resolver.authorLabel] != nil
             }
         var line: [ModelVersion] = []
         var next: ModelVersion? =

@@ -45,7 +45,8 @@ extension HubDoor {
             main = .failure(refusal)
         }
         return try await visit.inTime {
-            guard let history = try await catalog.history(of: name, as: caller) else { throw Refusal.noModel(name) }
+            guard let own = try await catalog.history(of: name, as: caller) else { throw Refusal.noModel(name) }
+            let history = try await pullThrough.sharedHistory(for: own) ?? own
             if history.versions.allSatisfy(\.isDeleted) { _ = try main.get() }
             let theirs = try await pullThrough.refs(
                 in: history, withPullRequests: visit.query.isOn("include_prs"))

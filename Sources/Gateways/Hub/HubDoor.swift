@@ -119,15 +119,9 @@ struct HubDoor: Sendable {
     /// What a revision means. Throws `RepoNotFound` or `RevisionNotFound` only if the cluster has said so.
     func snapshot(of name: String, at revision: String, _ visit: Visit, as caller: Store) async throws -> HubSnapshot {
         let (word, headBy) = (Resolver.word(of: revision), NIODeadline.now() + TimeAmount(Limits.lookTime))
-        @Sendable func whole(_ version: ModelVersion) async throws -> HubSnapshot {
-            var snapshot = try await catalog.snapshot(of: version, as: caller)
-            // Clients look for the files under the commit that they have asked for.
-            if Catalog.isCommit(word) { snapshot.commit = word }
-            return snapshot
-        }
         return try await visit.inTime {
             if let found = try await catalog.pushedVersion(of: name, knownAs: revision, as: caller) {
-                return try await whole(found)
+                return try await catalog.snapshot(of: found, as: caller)
             }
             // A repository that the caller has just made stores nothing, and is not the upstream's.
             let made = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
@@ -136,30 +130,56 @@ struct HubDoor: Sendable {
                 let history = try await catalog.history(
                     of: name, as: caller, forFetching: !isNew && pullThrough.upstream != nil)
             else { throw Refusal.noModel(name) }
-            var found: ModelVersion?
-            switch history.meaning(of: revision) {
-            case .version(let version): found = version
-            case .upstream(let kept) where !isNew:
-                found = try await pullThrough.version(
-                    at: Resolver.spelling(of: revision), kept: kept, in: history, for: caller)
-            case .empty: return .empty
-            case .upstream, .nothing: break
-            }
-            guard let found else {
+            func find(in history: History, as reader: Store) async throws -> HubSnapshot {
+                if let found = try await snapshot(
+                    at: revision, in: history, fetches: !isNew, headBy: headBy, as: reader)
+                {
+                    return found
+                }
                 if made.contains(word) || !made.isEmpty && word == HubUploads.emptyCommit { return .empty }
                 let isThere =
                     history.wasPushed ? word != Resolver.main && !history.visible.isEmpty : history.home.fetched != nil
                 throw isNew || isThere ? Refusal.noRevision(revision, of: name) : Refusal.noModel(name)
             }
-            if found.isPartial {
-                return try await pullThrough.snapshot(of: found, in: history, for: caller, headBy: headBy)
+            if let shared = try await pullThrough.sharedHistory(for: history) {
+                return try await find(in: shared, as: pullThrough.store)
             }
-            catalog.remember(found)
-            var snapshot = try await whole(found)
-            let listings = history.versions.filter { $0.isPartial && $0.fetchedCommit == found.fetchedCommit }
-            snapshot.card = ModelCard(labels: listings.max { $0.revision < $1.revision }?.labels ?? [:])
-            return snapshot
+            do {
+                return try await find(in: history, as: caller)
+            } catch {
+                // Another reader may have begun the model under another name meanwhile.
+                guard let shared = try await pullThrough.sharedHistory(for: history) else { throw error }
+                return try await find(in: shared, as: pullThrough.store)
+            }
         }
+    }
+
+    /// Nil if the model has no such revision.
+    private func snapshot(
+        at revision: String, in history: History, fetches: Bool, headBy: NIODeadline, as caller: Store
+    )
+        async throws -> HubSnapshot?
+    {
+        var found: ModelVersion?
+        switch history.meaning(of: revision) {
+        case .version(let version): found = version
+        case .upstream(let kept) where fetches:
+            found = try await pullThrough.version(
+                at: Resolver.spelling(of: revision), kept: kept, in: history, for: caller)
+        case .empty: return .empty
+        case .upstream, .nothing: break
+        }
+        guard let found else { return nil }
+        if found.isPartial {
+            return try await pullThrough.snapshot(of: found, in: history, for: caller, headBy: headBy)
+        }
+        catalog.remember(found)
+        var snapshot = try await catalog.snapshot(of: found, as: caller)
+        // Clients look for the files under the commit that they have asked for.
+        if case let word = Resolver.word(of: revision), Catalog.isCommit(word) { snapshot.commit = word }
+        let listings = history.versions.filter { $0.isPartial && $0.fetchedCommit == found.fetchedCommit }
+        snapshot.card = ModelCard(labels: listings.max { $0.revision < $1.revision }?.labels ?? [:])
+        return snapshot
     }
 
     private func exists(_ name: String, as caller: Store) async throws -> Bool {

@@ -96,10 +96,10 @@ struct Branch: Sendable {
 
     /// A name for a version that sorts just behind this one; nil if it would be too long.
     static func freeWord(after word: String, of author: Author) async throws -> String? {
-        let infix = word.ranges(of: Resolver.versionInfix).last
-        let last = infix.flatMap { isNumber(String(word[$0.upperBound...])) ? UInt64(word[$0.upperBound...]) : nil }
-        let stem = last == nil ? word[...] : word[..<(infix?.lowerBound ?? word.endIndex)]
-        for number in max((last ?? 0) + 1, author.home?.leap ?? 0)... {
+        let (stem, last) = Resolver.numbered(word) ?? (word, 0)
+        // The other site may have taken over since the request began.
+        let leap: UInt64 = try await author.store.home(of: author.name).leap ?? 0
+        for number in max(last + 1, leap)... {
             let next = "\(stem)\(Resolver.versionInfix)\(number)"
             guard Names.isWord(next) else { break }
             if try await author.store.version(next, of: author.name) == nil { return next }

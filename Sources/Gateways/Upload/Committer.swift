@@ -12,9 +12,6 @@ internal import Logging
 /// The cluster checks the head in the step that moves it: the publish for `latest`, and the move for an alias. So commits
 /// through several gateways keep each other's files.
 struct Committer {
-    /// The label with the name of the token that has committed a version.
-    static let authorLabel = "hf-author"
-
     let commit: Commit
     let branch: Branch
     let spool: Spool
@@ -168,12 +165,12 @@ struct Committer {
         -> PushResult?
     {
         var options = PushOptions(message: commit.message)
-        options.labels[Self.authorLabel] = try await author.store.ownToken()?.name
+        options.labels[Resolver.authorLabel] = try await author.store.ownToken()?.name
         if isApart { options.labels[Resolver.refLabel] = Resolver.branchPrefix + branch.name }
         if isApart || head.version?.version != head.latest?.version {
             options.labels[Resolver.parentLabel] = head.version?.version ?? ""
         }
-        if !isApart, head.latest == nil || branch.isMain {
+        if head.latest == nil || !isApart && branch.isMain {
             options.ifLatest = head.latest.map { .names($0.version) } ?? .absent
         }
         if !isApart { options.version = try await word(after: head) }

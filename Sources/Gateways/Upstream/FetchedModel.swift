@@ -280,6 +280,10 @@ struct FetchedModel: Sendable {
             return try await store.push(files, as: name, options: options, progress: progress)
         } catch {
             guard error.code == .alreadyExists else { throw error }
+            // If the version's name is free, the model's name means another model.
+            if let word = options.version, try await store.version(word, of: name) == nil {
+                throw HoldfastError(.preconditionFailed, error.message)
+            }
             return nil
         }
     }

@@ -52,6 +52,18 @@ extension PullThrough {
         return try await canFetch(newest, from: upstream, history, for: caller) ? newest : safe
     }
 
+    /// What a name means to the gateway, if that is a fetched model and the caller has found none.
+    ///
+    /// The first reader decides under which name a model is kept, and this caller may have rights only on another name.
+    /// The gateway would fetch the same files for it, so it reads them with its own store.
+    func sharedHistory(for history: History) async throws -> History? {
+        guard upstream != nil, !history.wasPushed, history.home.fetched == nil,
+            let shared = try await catalog.history(of: history.asked, as: store),
+            !shared.wasPushed, shared.home.fetched != nil, shared.name != history.name
+        else { return nil }
+        return shared
+    }
+
     /// The upstream's branches and tags; nil if it does not say them.
     func refs(in history: History, withPullRequests: Bool) async throws -> HubRefs? {
         guard let upstream, !history.wasPushed, history.home.fetched != nil else { return nil }

@@ -9,7 +9,7 @@ internal import Synchronization
 /// Invariants:
 /// 1. Nothing is asked of the upstream before the caller's own store has just said that the name was never pushed. A
 ///    caller that may not pull the name does not get that far.
-/// 2. The caller's store reads, and the gateway's store writes.
+/// 2. The caller's store reads, and the gateway's store writes. `sharedHistory` is the one exception.
 /// 3. A client learns of a commit only when the cluster has its listing. So any gateway can answer its next request.
 /// 4. The work for the upstream belongs to no request. Requests join it, and may leave.
 /// 5. Whoever cannot fetch names no commit that lacks what an earlier commit of the branch had.

@@ -29,7 +29,9 @@ extension Applier {
         } else {
             var words: [String: String] = [:]
             for version in changing.map(\.resolvable) where featureVersion >= FeatureVersion.fifth {
-                if let refusal = try clash(of: version, in: name, &group) { return .refused(refusal) }
+                if let refusal = try clash(of: version, in: name, isReturning: true, &group) {
+                    return .refused(refusal)
+                }
                 let word = version.tag ?? version.word
                 if let other = words.updateValue(version.word, forKey: word), other != version.word {
                     return .refused(.isTag(name, word, version: other))

@@ -61,7 +61,10 @@ extension Applier {
         }
         let new = Resolver.Version(
             name: wanted.name, word: version, labels: wanted.notes.labels, order: 0, isDeleted: false, isRetired: false)
-        if let refusal = try clash(of: new, in: wanted.name, &group) { return .refused(refusal) }
+        if let refusal = try clash(of: new, in: wanted.name, isReturning: time != nil, &group) {
+            return .refused(refusal)
+        }
+        if let refusal = try refusal(ofCommit: wanted, &group) { return .refused(refusal) }
         var counted = upload
         (counted.statedBytes, counted.storedBytes) = (wanted.bytes, wanted.storedBytes)
         if let refusal = try refusal(

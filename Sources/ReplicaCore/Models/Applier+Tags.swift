@@ -6,7 +6,10 @@ internal import Primitives
 // Pushes, undeletes and imports all check this, so two clients never get different files for the same tag.
 extension Applier {
     /// Why a version cannot become visible now, if so. The caller checks the aliases and versions of its own name.
-    func clash(of version: Resolver.Version, in name: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+    func clash(of version: Resolver.Version, in name: String, isReturning: Bool, _ group: inout ApplyGroup)
+        throws(RowError) -> Refusal?
+    {
+        if let refusal = try refusal(ofFetched: version, in: name, isReturning: isReturning, &group) { return refusal }
         if let refusal = try refusal(ofTaking: version.word, in: name, &group) { return refusal }
         guard featureVersion >= FeatureVersion.fifth, let tag = version.tag, tag != version.word, Names.isWord(tag)
         else { return nil }

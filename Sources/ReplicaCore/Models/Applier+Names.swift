@@ -1,0 +1,55 @@
+internal import Primitives
+
+// A gateway chooses a model and a version's name before it sends the bytes. From feature version 5, the publish checks
+// that choice again, so that a name keeps one meaning whatever has happened in between.
+extension Applier {
+    /// Refuses the first fetched version of a model whose name already means another fetched model.
+    ///
+    /// - Parameter isReturning: it comes back from a deletion or a bucket. Stores of release 0.2.0 may have two names that
+    ///   differ only in letter case, so that is allowed then.
+    func refusal(ofFetched version: Resolver.Version, in name: String, isReturning: Bool, _ group: inout ApplyGroup)
+        throws(RowError) -> Refusal?
+    {
+        guard featureVersion >= FeatureVersion.fifth, let fetched = version.fetched,
+            !fetched.isPartial || fetched.revision != nil
+        else { return nil }
+        let (spellings, policies) = (try spellings(of: name, &group), access.policies.covering(name))
+        let found = Resolver.home(of: name, among: spellings) { other in policies.allSatisfy { $0.covers(other) } }
+        guard let home = found.fetched, home != name, !isReturning || home.lowercased() != name.lowercased() else {
+            return nil
+        }
+        let pointer = spellings.first { $0.sameAs == home }
+        let advice = pointer.map { " To free the name, use: holdfast model delete \($0.name)" } ?? ""
+        return Refusal(
+            .alreadyExists,
+            "\(name) is another name of the fetched model \(home), and cannot get versions of its own. Use that model, "
+                + "with a token that may pull it.\(pointer?.holdsPushed == true ? "" : advice)")
+    }
+
+    /// Refuses a commit of a Hub client that would hide another model, or take the name of a lost version.
+    func refusal(ofCommit wanted: Publication, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+        // A copy has the label too, but no condition.
+        guard featureVersion >= FeatureVersion.fifth, wanted.notes.labels[Resolver.authorLabel] != nil,
+            let latest = wanted.ifLatest
+        else { return nil }
+        guard latest.isEmpty else {
+            guard let number = wanted.version.flatMap(Resolver.numbered)?.number,
+                number < (try Leaps.last(before: .max, at: readPoint, rows: group.overlay))
+            else { return nil }
+            return Refusal(.alreadyExists, "A version that a failover or a restore has lost may have had this name.")
+        }
+        let spellings = try spellings(of: wanted.name, &group)
+        let found = Resolver.home(of: wanted.name, among: spellings) { _ in true }
+        let hidesPushed = spellings.contains(where: \.holdsPushed) && found.pushed != [wanted.name]
+        guard hidesPushed || found.pushed.isEmpty && found.fetched != nil else { return nil }
+        return Refusal(
+            .preconditionFailed,
+            "Somebody has \(hidesPushed ? "pushed" : "fetched") \(wanted.name), perhaps in another letter case, so nothing "
+                + "was published. \(hidesPushed ? "Upload again to add to that model." : "Choose another name.")")
+    }
+
+    private func spellings(of name: String, _ group: inout ApplyGroup) throws(RowError) -> [Resolver.Spelling] {
+        group.overlay.settle()
+        return try ModelReader.spellings(of: name, at: readPoint, rows: group.overlay)
+    }
+}

@@ -1,0 +1,93 @@
+"""A name means one model, whoever reads it, whatever comes back from a backup, and whichever write comes first."""
+
+import concurrent.futures
+
+import pytest
+
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.fake_hub import FakeHub
+from harness.hub_commits import commit, inline, slow_commit
+from harness.pairs import await_standby, follow, pause_link
+
+from .names import NAME, gateway, imports, load, means, model
+
+
+@pytest.mark.parametrize("home", ["maker/m", "Org/M"])
+def test_a_reader_with_rights_on_one_name_changes_nothing_for_others(world, home):
+    """The model is kept under a name that this token may not pull."""
+    hub, site, files = FakeHub(world), world.site(), model("good")
+    hub.commit(home, files)
+    hub.renamed[NAME] = home
+    door, token = gateway(site, hub), new_token(site, "narrow", "publisher", "--models", "org/*")
+    for name in (home, NAME):
+        load(door, name)
+    if home == "maker/m":
+        hub.commit(NAME, model("stranger"))
+    same(load(door.acting(token), NAME), files, "the narrow reader gets")
+    door.acting(token).get("/api/models/maker/m", status=404)
+    imports(site, hub, NAME, status="failure", says="is another name of", HOLDFAST_TOKEN=token)
+    means(node_door(site), NAME, files)
+
+
+def test_first_reads_under_two_names_at_once_both_succeed(world):
+    hub, site, files = FakeHub(world), world.site(), model("good")
+    doors = [gateway(site, hub) for _ in range(2)]
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for number in range(4):
+            hub.commit(own := f"maker/m{number}", files)
+            hub.renamed[old := f"m{number}"] = own
+            same(list(pool.map(load, doors, (old, own))), [files] * 2, "the readers get")
+
+
+def test_an_extraction_hides_no_other_name_and_keeps_the_own_one(world):
+    """One cluster keeps the model under its old name, and the other one under the new name."""
+    hub, site, fresh, place = FakeHub(world), world.site(), world.site(), world.folder()
+    hub.commit("maker/m", old := model("old"))
+    hub.renamed["gpt2"] = "maker/m"
+    imports(site, hub, "gpt2")
+    site.adopt(place)
+    site.back_up()
+    hub.commit("maker/m", new := model("new"))
+    for name in ("maker/m", "gpt2"):
+        imports(fresh, hub, name)
+    key = ["--key", place.key] if place.key else []
+    extract = ["backup", "extract", "--model", "gpt2", "--repository", place.url, *key]
+    fresh(*extract, status="failure", says="holdfast model delete gpt2")
+    same(fresh.pull("gpt2"), new, "after the refusal, latest has")
+    fresh("model", "delete", "gpt2")
+    fresh(*extract)
+    same(fresh.pull("gpt2"), old, "after the advice, latest has")
+    hub.commit("gpt2", model("stranger"))
+    same(load(gateway(fresh, hub), "gpt2"), new, "after a stranger has taken the old name, main has")
+
+
+@pytest.mark.parametrize("branch", ["main", "dev"])
+def test_a_slow_first_commit_hides_no_model_that_came_meanwhile(world, branch):
+    hub, site, files = FakeHub(world), world.site(), model("public")
+    hub.commit("org/fetched", files)
+    door = gateway(site, hub).acting(site.token)
+    rivals = {"org/fetched": lambda: load(door, "org/fetched", paths=["config.json"]),
+              NAME: lambda: site.publish("Org/M@1", content=files)}
+    for name, rival in rivals.items():
+        answer = slow_commit(door, name, rival, inline("README.md", b"text"), branch=branch)
+        expect(answer.status == 412, f"the answer is {answer.status} {answer.body}")
+        same(load(door, name), files, f"{name} has")
+
+
+def test_a_commit_across_a_failover_takes_no_name_of_a_lost_version(world):
+    old, new = world.site(), world.site()
+    follow(new, old)
+    new.token = old.token
+    old.publish(f"{NAME}@v1", content={"f": b"base"})
+    await_standby(old, new)
+    pause_link(new)
+    door = Gateway(new, HOLDFAST_ENDPOINT=f"{old.endpoints},{new.endpoints}").acting(old.token)
+    commit(door, NAME, inline("f", b"lost"))
+
+    def fail_over():
+        old.kill_all()
+        new("site", "promote", "--force", "--accept-loss", "unknown")
+    same(slow_commit(door, NAME, fail_over, inline("f", b"other")).status, 200, "the answer is")
+    door.get(f"/{NAME}/resolve/v1-0.hub.1/f", status=404)
