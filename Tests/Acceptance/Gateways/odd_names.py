@@ -235,3 +235,21 @@ def test_a_late_listing_in_another_spelling_does_not_take_a_branch_back(world):
     late.end()
     for revision in ("dev", "refs/heads/dev"):
         same(load(node_door(site), NAME, revision), new, f"{revision} has")
+
+
+def test_a_fetched_commit_is_deleted_and_undeleted_with_its_branches(world):
+    """Another commit is partial, so the single files stay until that goes too."""
+    hub, site, models = FakeHub(world), world.site(), [model("old"), model("new")]
+    for files in models:
+        sha = hub.commit(NAME, files, branch="dev")
+        imports(site, hub, f"{NAME}@dev")
+    partial, node = hub.commit(NAME, model("partial")), node_door(site)
+    gateway(site, hub).get(f"/api/models/{NAME}")
+    site("model", "delete", f"{NAME}@{sha}")
+    node.get(f"/{NAME}/resolve/{sha}/weights.bin", status=404)
+    same(load(node, NAME, "dev"), models[0], "after the deletion, the branch has")
+    site("model", "undelete", f"{NAME}@{sha}")
+    same(load(node, NAME, "dev"), models[1], "after the undelete, the branch has")
+    for each in (sha, partial):
+        site("model", "delete", f"{NAME}@{each}")
+    expect(sha not in site("model", "list", "--partial", "--json").text, "files of the deleted commit stay")

@@ -24,7 +24,7 @@ extension Store {
     /// Deletes a version, or all versions if the reference names none. They are hidden at once. Their bytes go after a
     /// day, or earlier if a disk runs full; until then `undeleteModel` brings them back.
     ///
-    /// The partial versions of a fetched commit are deleted with it, unless another commit may need them.
+    /// The listings of a fetched commit are deleted with it. So are its single files, unless another commit may need them.
     ///
     /// Up to 32 versions are deleted in one step. If a call for more of them fails, call it again.
     ///
@@ -93,7 +93,7 @@ extension Store {
     }
 
     /// Brings a deleted version back, or all of them if the reference names none. Deleted aliases do not come back,
-    /// and of a Hub tag's versions, only the last one that was not freed does.
+    /// and of a Hub tag's versions, only the last one that was not freed does. A fetched commit brings its listings.
     ///
     /// - Returns: the versions. A version that is named and was not deleted counts too.
     /// - Throws: `notFound` if there is nothing to bring back, or the bytes were freed. `alreadyExists` if
@@ -116,7 +116,11 @@ extension Store {
                 "No version of \(reference.name) can be undeleted. List those that can with: holdfast model list --deleted"
             )
         }
-        _ = try await change(versions, of: reference.name, to: .undeleted, force: false)
+        var listings: [String] = []
+        if let word = reference.version, Hex.isDigits(String(word.prefix(40)), count: 40) {
+            listings = try await storedVersions(of: reference.name).listings(deletedWith: word)
+        }
+        _ = try await change(versions + listings, of: reference.name, to: .undeleted, force: false)
         return versions
     }
 
@@ -197,13 +201,29 @@ extension Store {
 }
 
 extension [ModelVersion] {
-    /// The partial versions that go with a commit. Commits share equal files, so there are none while another commit
-    /// has no whole version.
+    /// The partial versions that go with a commit. Commits share equal files, so those stay while another commit has no
+    /// whole version. They then go with a later deletion.
     fileprivate func parts(onlyOf commit: String) -> [ModelVersion] {
-        let visible = filter { !$0.isDeleted }
-        let served = Set(visible.filter(\.isFetched).compactMap(\.fetchedCommit) + [commit])
-        guard visible.filter({ $0.fetched?.sameAs == nil }).compactMap(\.fetchedCommit).allSatisfy(served.contains)
-        else { return [] }
-        return filter { $0.isPartial && $0.fetchedCommit == commit }
+        let others = filter { !$0.isDeleted && $0.fetchedCommit != commit }
+        let wholes = Set(others.filter(\.isFetched).map(\.fetchedCommit))
+        let areShared = others.contains { $0.fetched?.revision != nil && !wholes.contains($0.fetchedCommit) }
+        return filter { part in
+            guard part.isPartial else { return false }
+            guard part.version.hasPrefix(FetchedVersion.filePrefix) else { return part.fetchedCommit == commit }
+            return !areShared
+                && (part.fetchedCommit == commit || !part.isDeleted && !wholes.contains(part.fetchedCommit))
+        }
+    }
+
+    /// The listings that were deleted with this whole commit, and not with another copy of it.
+    fileprivate func listings(deletedWith word: String) -> [String] {
+        let commit = first { $0.version == word && $0.isFetched }?.fetchedCommit
+        let deleted = filter { $0.isDeleted && $0.fetchedCommit == commit }
+        func time(_ version: ModelVersion) -> Int64 { Int64(clamping: version.freedAfterMilliseconds ?? 0) }
+        return deleted.filter { listing in
+            guard listing.fetched?.revision != nil else { return false }
+            let at: Int64 = time(listing)
+            return deleted.filter(\.isFetched).min { abs(time($0) - at) < abs(time($1) - at) }?.version == word
+        }.map(\.version)
     }
 }
