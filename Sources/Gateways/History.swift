@@ -61,12 +61,16 @@ struct History: Sendable {
         return Sighting(commit: commit, revision: revision, askedAt: home.revision)
     }
 
+    /// Throws if a standby has answered. Somebody may have pushed the name, so it must not go upstream.
+    func requireCurrent() throws {
+        guard !isCurrent else { return }
+        throw HoldfastError(
+            .unavailable, "Nothing is fetched while the primary site does not answer. See: holdfast site status")
+    }
+
     /// The name to ask the upstream for. Once it has said its own name, that one counts: a stranger may take an old one.
     func upstreamName(_ catalog: Catalog, _ store: Store) async throws -> String {
-        guard isCurrent else {
-            throw HoldfastError(
-                .unavailable, "Nothing is fetched while the primary site does not answer. See: holdfast site status")
-        }
+        try requireCurrent()
         guard let own = versions.ownName else { return asked }
         if own.lowercased() == asked.lowercased() { return own }
         return try await catalog.home(of: own, as: store)?.wasPushed == false ? own : asked

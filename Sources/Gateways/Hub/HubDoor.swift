@@ -43,7 +43,8 @@ struct HubDoor: Sendable {
         try visit.allow([.GET, .HEAD])
         let snapshot = try await snapshot(of: address.name, at: address.revision, visit, as: caller)
         guard let file = snapshot.files.file(at: address.path) else { throw Self.lacks("file", address, snapshot) }
-        try await pullThrough.doubts.check(file, of: snapshot, range: visit.headers.first(name: "Range"))
+        let isDoubted = try await pullThrough.doubts.check(
+            file, of: snapshot, range: visit.headers.first(name: "Range"))
         var headers: HTTPHeaders = ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""]
         // Hub clients download from `Location`, and check only the size. It names the commit, so that a client never
         // mixes two versions if the branch moves.
@@ -52,7 +53,10 @@ struct HubDoor: Sendable {
             headers.add(
                 name: "Location", value: "\(visit.origin)/\(address.fullName)/resolve/\(snapshot.commit)/\(path)")
         }
-        return try await .file(bytes: file.bytes, headers: headers, for: visit) { try await snapshot.open(file, $0) }
+        return try await .file(bytes: file.bytes, headers: headers, for: visit) { range in
+            let source = try await snapshot.open(file, range)
+            return isDoubted ? pullThrough.doubts.holding(source, range, of: file) : source
+        }
     }
 
     private func read(_ visit: Visit, as caller: Store) async throws -> WebResponse {

@@ -48,7 +48,10 @@ struct DataSets: Sendable {
     }
 
     private func requireNotPushed(_ name: String, _ visit: Visit) async throws {
-        guard Names.isModel(name), try await catalog.home(of: name, as: visit.store)?.wasPushed != false else { return }
+        guard Names.isModel(name) else { return }
+        if let history = try await catalog.history(of: name, as: visit.store), !history.wasPushed {
+            return try history.requireCurrent()
+        }
         throw Refusal(
             .notFound, code: "RepoNotFound",
             "The name \(name) does not go upstream: somebody has pushed it, or the gateway's token may not pull it.")
@@ -81,6 +84,14 @@ struct DataSets: Sendable {
         headers.add(name: "X-Content-Type-Options", value: "nosniff")
         if let etag = said("X-Linked-Etag") ?? head.headers.first(name: "ETag") {
             headers.add(name: "ETag", value: etag)
+        }
+        // As for a model: a client that resumes at the branch would mix two versions.
+        if isContent, visit.method == .HEAD, visit.knowsOrigin, let commit = said("X-Repo-Commit"),
+            Catalog.isCommit(commit), commit != address.revision
+        {
+            let path = address.path.percentEncoded(keeping: "/")
+            headers.add(
+                name: "Location", value: "\(visit.origin)/datasets/\(address.fullName)/resolve/\(commit)/\(path)")
         }
         if let next = UpstreamAddress.nextLink(in: head.headers["Link"]), !isFile {
             let cursor = String(next.drop { $0 != "?" }).percentEncoded(keeping: "?&=%+")

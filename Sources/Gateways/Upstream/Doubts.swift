@@ -1,4 +1,5 @@
 internal import Holdfast
+internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
@@ -18,6 +19,8 @@ final class Doubts: Sendable {
         var given: Given
         /// The part file that still has these bytes, so that the next fetch checks them. Nil if none can.
         var part: String?
+        /// A client that has resumed may have got so far, with doubtful bytes at its start.
+        var resumedEnd: UInt64
         let until = ContinuousClock.now + Limits.doubtTime
     }
 
@@ -35,7 +38,7 @@ final class Doubts: Sendable {
             let ranges = given.ranges.union((old?.given.ranges ?? []).prefix(Limits.doubtedRangesMax))
             doubts[file.etag] = Doubt(
                 given: Given(ranges: ranges, end: max(given.end, old?.given.end ?? 0)),
-                part: old == nil || old?.part == part ? part : nil)
+                part: old == nil || old?.part == part ? part : nil, resumedEnd: old?.resumedEnd ?? 0)
         }
     }
 
@@ -47,23 +50,45 @@ final class Doubts: Sendable {
         }
     }
 
-    /// Throws for a client that resumes such a download.
-    func check(_ file: HubSnapshot.File, of snapshot: HubSnapshot, range header: String?) async throws {
+    /// Throws for a client that resumes such a download, unless the next fetch can check what it has.
+    ///
+    /// - Returns: whether the answer depends on that check. It must then go through `holding`.
+    func check(_ file: HubSnapshot.File, of snapshot: HubSnapshot, range header: String?) async throws -> Bool {
         guard let header, let doubt = doubts.withLock({ $0[file.etag] }), .now < doubt.until, !header.contains("=-"),
-            let range = try WebResponse.range(header, of: file.bytes), (1...doubt.given.end).contains(range.lowerBound)
-        else { return }
+            let range = try WebResponse.range(header, of: file.bytes),
+            (1...max(doubt.given.end, doubt.resumedEnd)).contains(range.lowerBound)
+        else { return false }
         // A client that downloads in fixed pieces asks for the whole piece again.
         let isRest = doubt.given.ranges.contains {
             $0.lowerBound < range.lowerBound && header.hasSuffix("-\($0.upperBound - 1)")
         }
-        guard isRest || header.hasSuffix("-") else { return }
+        guard isRest || header.hasSuffix("-") else { return false }
         // If somebody else has fetched the file since, nobody checks the part file.
         if let part = doubt.part, try await PartFile.size(at: part) >= doubt.given.end,
             try await (snapshot.openKept ?? snapshot.open)(file, 0..<1) == nil
         {
-            return
+            return true
         }
-        throw Refusal(
+        throw Self.refusal(file)
+    }
+
+    /// Gives the last piece only if the doubt is over. Somebody else may keep the file first, so that no fetch checks it.
+    func holding(_ source: ByteSource, _ range: Range<UInt64>, of file: HubSnapshot.File) -> ByteSource {
+        var position = range.lowerBound
+        return ByteSource(next: { [self] in
+            guard let piece = try await source.next() else { return nil }
+            position += UInt64(piece.readableBytes)
+            try doubts.withLock { [position] doubts in
+                guard let doubt = doubts[file.etag] else { return }
+                guard position < range.upperBound else { throw Self.refusal(file) }
+                doubts[file.etag]?.resumedEnd = max(doubt.resumedEnd, position)
+            }
+            return piece
+        })
+    }
+
+    private static func refusal(_ file: HubSnapshot.File) -> Refusal {
+        Refusal(
             .preconditionFailed,
             "An earlier download of '\(file.path)' may have got wrong bytes from the upstream, so it cannot be resumed. "
                 + "Download the file again from its start, with --force-download or force_download=True.")

@@ -306,8 +306,8 @@ def test_a_standby_without_its_primary_sends_no_name_upstream(world):
     primary.publish(f"{NAME}@1")
     hub.commit(NAME, model("a stranger's"))
     primary.nodes[0].kill()
-    for _ in range(2):
-        expect(door.get(f"/api/models/{NAME}", status=None).status in (503, 504), "the answer is no outage")
+    for kind in ("models", "models", "datasets"):
+        expect(door.get(f"/api/{kind}/{NAME}", status=None).status in (503, 504), "the answer is no outage")
     same([each.path for each in hub.seen], [], "the upstream has seen")
 
 
