@@ -100,12 +100,29 @@ struct OCIDoor: Sendable {
         }
         // If either name was ever pushed, fetched models do not count.
         let pushed = homes.filter { $0.home.wasPushed }
+        if pushed.isEmpty, homes.count == 2, let exact = homes[0].home.fetched, let short = homes[1].home.fetched,
+            try await wasWhole(short, before: exact, as: caller)
+        {
+            homes.reverse()
+        }
         for (name, home) in pushed.isEmpty ? homes : pushed {
             guard home.pushed.count < 2 else { throw Refusal.ambiguous(name, home) }
             guard let model = home.wasPushed ? home.name : home.fetched else { continue }
             if try await catalog.hasVersions(model, as: caller) { return (model, home.name ?? name) }
         }
         throw Refusal(.notFound, code: "NAME_UNKNOWN", "There is no model '\(name)', or your token may not read it.")
+    }
+
+    /// Whether one fetched model had an image before the other. A read of the other must not replace that image.
+    private func wasWhole(_ first: String, before second: String, as caller: Store) async throws -> Bool {
+        let (early, late) = (
+            try await catalog.everyVersion(of: first, as: caller),
+            try await catalog.everyVersion(of: second, as: caller)
+        )
+        // Release 0.2.0 records no name of the upstream, and has served the exact name.
+        guard late.filter(\.isPartial).allSatisfy({ $0.fetched?.upstreamName != nil }) else { return false }
+        let times: [Revision] = [early, late].map { $0.filter(\.isFetched).map(\.revision).min() ?? .max }
+        return times[0] < times[1]
     }
 
     /// The repositories of one page, and one more if there are more.
@@ -151,6 +168,13 @@ struct OCIDoor: Sendable {
             named == nil && isOllama
             ? try await visit.inTime { try await catalog.version(of: name, nil, as: caller) } : named
         guard let version else { return nil }
+        if named == nil, Names.isWord(tag) {
+            // The name of a deleted version does not turn into a quantisation.
+            let deleted = try await visit.inTime {
+                try await catalog.read(as: caller) { try await $0.version(tag, of: version.name, consistency: $1) }
+            }
+            guard deleted == nil else { return nil }
+        }
         let model = try await visit.inTime { try await catalog.open(version, as: caller) }
         guard isOllama else { return (try await images.image(of: model, as: caller).manifest, model) }
         let files = OllamaFiles(model.files)

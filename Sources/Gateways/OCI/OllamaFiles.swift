@@ -5,6 +5,7 @@ internal import NIOCore
 struct OllamaFiles: Sendable {
     /// The GGUF files that may be a whole model each.
     let weights: [ModelFile]
+    private let projectors: [ModelFile]
     /// What goes with any of them.
     private let extras: [(role: String, file: ModelFile)]
 
@@ -20,15 +21,23 @@ struct OllamaFiles: Sendable {
             return end == ["5", "of", "5"]
         }
         weights = all.filter { !isProjector($0) && !isPart($0) }
-        var extras = all.first(where: isProjector).map { [(role: "projector", file: $0)] } ?? []
+        projectors = all.filter(isProjector)
+        var extras: [(role: String, file: ModelFile)] = []
         for role in ["template", "system", "params"] {
             if let file = files.file(at: role), file.bytes > 0 { extras.append((role, file)) }
         }
         self.extras = extras
     }
 
-    /// The image with one of `weights`.
-    func image(of file: ModelFile) -> OCIImage { OCIImage(forOllama: [("model", file)] + extras) }
+    /// The image with one of `weights`, and the first projector among those that share the most folders with it.
+    func image(of file: ModelFile) -> OCIImage {
+        func nearness(_ other: ModelFile) -> (Int, Int) {
+            let shared: Int = zip(file.path.utf8, other.path.utf8).prefix { $0 == $1 }.count { $0.0 == .slash }
+            return (shared, -other.path.utf8.count { $0 == .slash })
+        }
+        let projector = projectors.min { nearness($0) > nearness($1) }.map { [(role: "projector", file: $0)] } ?? []
+        return OCIImage(forOllama: [("model", file)] + projector + extras)
+    }
 
     /// The weights whose name ends in this quantisation, such as `Q8_0` or `UD-Q4_K_XL`. The shortest names come first.
     func weights(quantised tag: String) -> [ModelFile] {

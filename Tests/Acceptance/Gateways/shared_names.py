@@ -8,10 +8,11 @@ from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
-from harness.hub_commits import commit, inline, slow_commit
+from harness.hub_commits import commit, inline, sha, slow_commit
 from harness.pairs import await_standby, follow, pause_link
+from harness.small_models import gguf
 
-from .names import NAME, gateway, imports, load, means, model
+from .names import NAME, gateway, image, imports, load, means, model
 
 
 @pytest.mark.parametrize("home", ["maker/m", "Org/M"])
@@ -91,3 +92,25 @@ def test_a_commit_across_a_failover_takes_no_name_of_a_lost_version(world):
         new("site", "promote", "--force", "--accept-loss", "unknown")
     same(slow_commit(door, NAME, fail_over, inline("f", b"other")).status, 200, "the answer is")
     door.get(f"/{NAME}/resolve/v1-0.hub.1/f", status=404)
+
+
+def test_a_read_does_not_replace_an_image_of_the_library(world):
+    hub, files = FakeHub(world), model("good")
+    door = gateway(world.site(), hub)
+    for name, each in (("m", files), ("library/m", model("stranger"))):
+        hub.commit(name, each)
+        imports(door.store, hub, name)
+        same(image(door, "library/m"), files, f"after a fetch of {name}, the image has")
+
+
+def test_ollama_gets_no_other_file_for_a_deleted_version_and_the_projector_of_its_weights(world):
+    site, ollama = world.site(), {"User-Agent": "ollama/0.9"}
+    files = {"2b/m-v1.gguf": gguf(), "2b/mmproj.gguf": gguf(64), "7b/m-Q8_0.gguf": gguf(96),
+             "7b/mmproj.gguf": gguf(128)}
+    for version in ("v1", "v2"):
+        site.publish(f"{NAME}@{version}", content=files)
+    site("model", "delete", f"{NAME}@v1")
+    door = node_door(site)
+    door.get(f"/v2/{NAME}/manifests/v1", ollama, status=404)
+    same([layer["digest"] for layer in door.get(f"/v2/{NAME}/manifests/Q8_0", ollama).json["layers"]],
+         [f"sha256:{sha(files[path])}" for path in ("7b/m-Q8_0.gguf", "7b/mmproj.gguf")], "the layers are")
