@@ -44,37 +44,50 @@ extension HubUploads {
         // A task of its own, so that a lost connection does not leave half of the model under each name.
         try await Task {
             try await copy(versions, of: old, to: new)
-            let moved = Dictionary(versions.map { ($0.version, $0.root) }) { $1 }
-            guard try await roots(of: new) == moved else {
+            let moved = Set(versions.map(Copy.init))
+            guard Set(try await catalog.versions(of: new.name, as: new.store).map(Copy.init)) == moved else {
                 throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
+            }
+            // The copies would undo a deletion or a retirement. If all are gone, another process has made this move.
+            let left = try await catalog.versions(of: old.name, as: old.store)
+            let hasAliases = Set(versions.flatMap(\.aliases)).isSubset(of: left.flatMap(\.aliases))
+            guard left.isEmpty || hasAliases && moved.isSubset(of: left.map(Copy.init)) else {
+                throw Refusal(
+                    .conflict,
+                    "Something of \(old.name) was deleted or retired during the move, so the move has stopped. "
+                        + "\(new.name) has all versions as they were before. Compare both with: holdfast model list")
             }
             // A version that was committed meanwhile stays under the old name.
             guard !versions.isEmpty else { return }
             _ = try await old.store.delete(versions, of: old.name, now: false, force: true)
             // A concurrent move back to the old name may have deleted the copies. Both moves check after deleting, so at
             // least one of them notices, and undeletes its source.
-            let held = try await roots(of: new)
-            guard moved.allSatisfy({ held[$0] == $1 }) else {
+            let held = try await catalog.versions(of: new.name, as: new.store)
+            guard moved.isSubset(of: held.map(Copy.init)) else {
                 for version in versions { try await old.store.undeleteModel(version.reference) }
                 throw Refusal(
                     .conflict,
                     "\(new.name) has lost versions during the move, so \(old.name) stays. Set its aliases again.")
             }
-            try await moveLateAliases(of: versions, from: old, to: new)
+            try await moveLateAliases(of: versions, from: old, to: new, holding: held)
         }.value
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(new.id) }
     }
 
     /// Repeats under the new name the moves of aliases that came between the copy and the deletion of these versions.
-    private func moveLateAliases(of versions: [ModelVersion], from old: Author, to new: Author) async throws {
+    /// It also sets those again whose copies a forced failover has lost.
+    private func moveLateAliases(
+        of versions: [ModelVersion], from old: Author, to new: Author, holding held: [ModelVersion]
+    ) async throws {
         let (moved, events) = (Set(versions.map(\.version)), try await old.store.log(of: old.name))
         let deletions = Dictionary(
             events.filter { $0.kind == .deleted }.map { ($0.version, $0.revision) }, uniquingKeysWith: max)
         for event in events where event.kind == .aliasDeleted && event.revision == deletions[event.previous] {
             guard let alias = event.alias, let last = event.previous, moved.contains(last) else { continue }
-            let copied = versions.first { $0.aliases.contains(alias) }?.version
-            guard copied != last else { continue }
+            let present = held.first { $0.aliases.contains(alias) }?.version
+            let copied = present == nil ? nil : versions.first { $0.aliases.contains(alias) }?.version
+            guard copied != last, present != last else { continue }
             do throws(HoldfastError) {
                 try await new.store.setAlias(alias, of: new.name, to: last, if: copied.map { .names($0) } ?? .absent)
             } catch {
@@ -86,9 +99,12 @@ extension HubUploads {
         }
     }
 
-    /// The root of each version of a model, by the version's name.
-    private func roots(of author: Author) async throws -> [String: String] {
-        Dictionary(try await catalog.versions(of: author.name, as: author.store).map { ($0.version, $0.root) }) { $1 }
+    /// What a version and its copy have in common.
+    private struct Copy: Hashable {
+        let version, root: String
+        let isRetired: Bool
+
+        init(_ model: ModelVersion) { (version, root, isRetired) = (model.version, model.root, model.retired) }
     }
 
     /// Copies a whole model. After a failure, the copies stay: another process may make the same move, and rely on them.
@@ -103,8 +119,15 @@ extension HubUploads {
             }
         }
         var hasCopied = false
+        let roots = Dictionary(versions.map { ($0.version, $0.root) }) { $1 }
         do {
             for version in versions {
+                // The next copy would take that commit's place on `main`.
+                if let latest = try await target.store.version("latest", of: target.name), latest.name == target.name,
+                    roots[latest.version] != latest.root
+                {
+                    throw Refusal(.conflict, "Somebody has published \(latest.reference) meanwhile.")
+                }
                 try await copy(
                     version, as: version.version, message: version.message, labels: version.labels, to: target)
                 hasCopied = true
@@ -117,7 +140,7 @@ extension HubUploads {
             var refusal = Refusal(error)
             refusal.message +=
                 " The move has stopped, and \(target.name) has some of the versions. If \(source.name) still has them all, "
-                + "delete \(target.name) before you try again."
+                + "delete \(target.name) before you try again, unless somebody else has written to it."
             throw refusal
         }
     }
