@@ -16,6 +16,11 @@ struct Branch: Sendable {
         var latest: ModelVersion?
     }
 
+    /// One token's branch of one model, in any letter case.
+    struct ID: Sendable, Hashable {
+        let token, model, branch: String
+    }
+
     let name: String
     let author: Author
     let catalog: Catalog
@@ -31,6 +36,8 @@ struct Branch: Sendable {
         }
         (self.author, self.catalog) = (author, catalog)
     }
+
+    var id: ID { ID(token: author.id.token, model: author.name.lowercased(), branch: name) }
 
     var isMain: Bool { name == Self.main }
 

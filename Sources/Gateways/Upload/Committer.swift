@@ -19,14 +19,14 @@ struct Committer {
     /// Versions of earlier attempts, at which the alias never pointed.
     private var leftovers: [ModelVersion] = []
     private var hasPublished = false
-    /// Whether the branch pointed at a version when the request arrived.
+    /// Whether the branch pointed at a version when the upload began.
     private let hadHead: Bool
 
     private var author: Author { branch.author }
 
-    init(_ commit: Commit, to branch: Branch, at head: Branch.Head, spool: Spool, logger: Logger) {
+    init(_ commit: Commit, to branch: Branch, hadHead: Bool, spool: Spool, logger: Logger) {
         (self.commit, self.branch, self.spool, self.logger) = (commit, branch, spool, logger)
-        hadHead = head.version != nil
+        self.hadHead = hadHead
     }
 
     /// Returns the version at which the branch points, and which has all changes of the commit.
@@ -48,14 +48,19 @@ struct Committer {
     private mutating func attempt() async throws -> ModelVersion? {
         let head = try await branch.head()
         // The commit would make a deleted branch again, without its other files.
-        if hadHead, head.version == nil, !branch.isMain { throw Refusal.noRevision(branch.name, of: author.name) }
+        if hadHead, head.version == nil {
+            throw Refusal(
+                .notFound, code: "RevisionNotFound",
+                "The branch \(branch.name) of \(author.name) was deleted or moved during this upload. Nothing was committed."
+            )
+        }
         try await author.requireNotFetched(head: head.version)
         let base = try await branch.open(head)
         let outcome = try await offThePool { [commit] in commit.applied(to: base?.files ?? []) }
         let hashes = Set(outcome.files.map(\.sha256))
-        // A client that has lost the answer sends the same commit again. Its parent and its deleted files are gone then.
-        let isRepeated = outcome.isUnchanged && (hasPublished || head.version?.message == commit.message)
-        if !isRepeated { try check(outcome, at: head) }
+        if let refusal = refusal(of: outcome, after: head.version) {
+            guard outcome.isUnchanged, try await hasMade(head.version) else { throw refusal }
+        }
         if outcome.isUnchanged, let version = head.version {
             if !hasPublished, try await !branch.vouches(for: head, isFinal: true) {
                 try await repair(version, from: try await sources(of: outcome.files, in: base))
@@ -113,10 +118,20 @@ struct Committer {
         }
     }
 
-    private func check(_ outcome: Commit.Outcome, at head: Branch.Head) throws {
-        let present = head.version?.commit ?? HubUploads.emptyCommit
+    /// Whether this commit has made the version. A client that has lost the answer sends the same commit again, and its
+    /// parent and its deleted files are gone then.
+    private func hasMade(_ version: ModelVersion?) async throws -> Bool {
+        guard !hasPublished, let version, version.message == commit.message else { return hasPublished }
+        let all = try await branch.catalog.versions(of: author.name, as: author.store)
+        let previous = all.ancestry(of: version).dropFirst().first
+        let files = try await branch.open(Branch.Head(version: previous, isAlias: false))?.files ?? []
+        return refusal(of: try await offThePool { [commit] in commit.applied(to: files) }, after: previous) == nil
+    }
+
+    private func refusal(of outcome: Commit.Outcome, after version: ModelVersion?) -> Refusal? {
+        let present = version?.commit ?? HubUploads.emptyCommit
         if let parent = commit.parent, !present.hasPrefix(parent) {
-            throw Refusal(
+            return Refusal(
                 .preconditionFailed,
                 // Clients look for the first two sentences.
                 "The branch was updated since you opened this page. Please refresh and try again. A commit has happened "
@@ -124,11 +139,10 @@ struct Committer {
         }
         if let path = outcome.missing {
             // Clients look for these words.
-            throw Refusal(.notFound, code: "EntryNotFound", "A file with this name doesn't exist: \(path)")
+            return Refusal(.notFound, code: "EntryNotFound", "A file with this name doesn't exist: \(path)")
         }
-        guard !outcome.files.isEmpty else {
-            throw Refusal(.badRequest, "A version needs at least one file. To remove all, delete the repository.")
-        }
+        guard outcome.files.isEmpty else { return nil }
+        return Refusal(.badRequest, "A version needs at least one file. To remove all, delete the repository.")
     }
 
     /// A publish waits until a quorum has the bytes. It gets a millisecond for each 10 kB.

@@ -21,7 +21,9 @@ extension HubUploads {
             return try await !catalog.versions(of: author.name, as: author.store).isEmpty
         }
         let url = Self.url(of: author.name, visit)
-        if !hasVersions, await newRepositories.add(author.id) { return try .json(["url": url, "name": author.name]) }
+        if !hasVersions, await newRepositories.add(author.id, at: author.home?.revision) {
+            return try .json(["url": url, "name": author.name])
+        }
         return try .json(["url": url, "error": "The repository \(author.name) exists already."], status: .conflict)
     }
 
@@ -29,7 +31,16 @@ extension HubUploads {
     func deleteRepository(_ visit: Visit) async throws -> WebResponse {
         let asked = try await read(Repository.self, visit)
         let author = try await author(of: visit, to: asked.id, type: asked.type, isExact: true)
-        if try await !versions(of: author, visit).isEmpty {
+        let fetched = author.home?.wasPushed == false ? author.home?.fetched : nil
+        if author.isShadowed, let other = fetched ?? author.home?.pushed.first, other != author.name,
+            try await !catalog.hasVersions(author.name, as: author.store),
+            try await author.store.storedVersions(of: other).contains(where: { !$0.isDeleted })
+        {
+            // Not 404, which `missing_ok` takes for success.
+            throw Refusal(.badRequest, "\(author.name) means the model \(other). To delete it, type that name exactly.")
+        }
+        // A model that was fetched in part has no visible version.
+        if try await fetched == author.name ? true : !versions(of: author, visit).isEmpty {
             try await author.store.deleteModel(ModelReference(name: author.name), force: true)
         }
         await newRepositories.remove(of: author.name)
@@ -82,7 +93,7 @@ extension HubUploads {
         }
         let from = Resolver.word(of: start ?? Branch.main)
         let hasNoCommit = await newRepositories.has(from, of: author.id)
-        var beginsEmpty = isEmpty && (hasNoCommit || from == Self.emptyCommit)
+        var beginsEmpty = isEmpty && hasNoCommit || from == Self.emptyCommit
         if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
             beginsEmpty = true
         }
@@ -229,8 +240,10 @@ extension HubUploads {
     func versions(of author: Author, _ visit: Visit) async throws -> [ModelVersion] {
         let versions = try await visit.inTime { try await catalog.versions(of: author.name, as: author.store) }
         guard versions.isEmpty else { return versions }
+        let made = try await newBranches(of: author.name, in: catalog, for: visit, as: author.store)
         // Since the repository was made, a push or a fetch may have given its name to another model.
-        guard !author.isShadowed, await newRepositories.has(Branch.main, of: author.id) else {
+        guard !author.isShadowed, made.contains(Branch.main), await newRepositories.has(Branch.main, of: author.id)
+        else {
             throw Refusal.noModel(author.name)
         }
         return []

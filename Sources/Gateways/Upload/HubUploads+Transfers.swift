@@ -29,6 +29,10 @@ extension HubUploads {
         }
         let repeats = asked.files.contains { base?.files.file(at: $0.path) != nil }
         let maySkip = repeats ? try await target.branch.vouches(for: target.head) : false
+        skipping.update { all in
+            if all.count >= Limits.newRepositoriesMax { all.removeFirst() }
+            if maySkip { all.insert(target.branch.id) } else if base == nil { all.remove(target.branch.id) }
+        }
         let (files, newBytes) = try await offThePool { [patterns] in
             var (rules, newBytes) = (try IgnoreRules(patterns ?? []), UInt64(0))
             let files = try asked.files.map { file in

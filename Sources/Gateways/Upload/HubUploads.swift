@@ -15,6 +15,8 @@ struct HubUploads: Sendable {
     let spool: Spool
     let newRepositories = NewRepositories()
     let queue = CommitQueue()
+    /// The branches for which a token's last `preupload` has named files that the commit may leave out.
+    let skipping = Watched<Set<Branch.ID>>([])
 
     init(directory: String, logger: Logger) { (self.logger, spool) = (logger, Spool(directory: directory)) }
 
@@ -65,8 +67,15 @@ struct HubUploads: Sendable {
             let made = await newRepositories.spelling(of: Author.ID(token: token.id, name: name))
         else { return [] }
         // Somebody may have fetched the name since. Then it is the upstream's, and takes no commit.
-        if let home = try await catalog.home(of: name, as: caller), !home.wasPushed, home.fetched != nil { return [] }
-        return await newRepositories.branches(of: Author.ID(token: token.id, name: made))
+        let (home, id) = (try await catalog.home(of: name, as: caller), Author.ID(token: token.id, name: made))
+        if let home, !home.wasPushed, home.fetched != nil { return [] }
+        // The first version may have come in another way. If it was deleted or retired since, `main` is not empty.
+        if home?.wasPushed == true, home?.keepsBranchesApart == true,
+            let last = try await catalog.everyVersion(of: home?.name ?? made, as: caller).map(\.revision).max()
+        {
+            await newRepositories.notePublish(at: last, to: id)
+        }
+        return await newRepositories.branches(of: id)
     }
 
     /// The address of a repository. Clients of version 2 refuse one without an organisation, so `_` stands for none.
@@ -96,7 +105,9 @@ struct HubUploads: Sendable {
             try await author.require("push", "pull")
             let head = try await branch.head()
             try await author.requireNotFetched(head: head.version)
-            if head.version == nil, head.latest != nil, await !newRepositories.has(branch.name, of: author.id) {
+            if head.version == nil, !branch.isMain, await !newRepositories.has(branch.name, of: author.id),
+                try await catalog.hasVersions(author.name, as: author.store)
+            {
                 throw Refusal.noRevision(branch.name, of: name)
             }
             if head.isAlias || !branch.isMain { try await author.require("alias") }
@@ -122,10 +133,12 @@ struct HubUploads: Sendable {
         let stated = visit.headers.first(name: "Content-Length").flatMap { Int($0) } ?? Limits.commitBytesMax
         let version = try await queue.holding(min(stated, Limits.commitBytesMax)) {
             let body = try await visit.request.body.collect(upTo: Limits.commitBytesMax)
+            let hadHead = target.head.version != nil || skipping.value.contains(branch.id)
             var committer = Committer(
-                try await offThePool { try Commit(body) }, to: branch, at: target.head, spool: spool, logger: logger)
+                try await offThePool { try Commit(body) }, to: branch, hadHead: hadHead, spool: spool, logger: logger)
             return try await queue.inTurn(of: name) { try await committer.run() }
         }
+        skipping.update { _ = $0.remove(branch.id) }
         await newRepositories.remove([branch.name, Branch.main], of: name)
         return try .json(
             ["commitOid": version.commit, "commitUrl": "\(Self.url(of: name, visit))/commit/\(version.commit)"])

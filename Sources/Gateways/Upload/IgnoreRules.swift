@@ -1,4 +1,4 @@
-/// The patterns of a `.gitignore`, as gitignore(5) describes them, without classes such as `[:alpha:]`.
+/// The patterns of a `.gitignore`, as gitignore(5) describes them.
 ///
 /// Hub clients leave it to the server to apply them. Without that, `upload_folder` would publish a user's `.env`.
 struct IgnoreRules: Sendable {
@@ -14,6 +14,13 @@ struct IgnoreRules: Sendable {
         var isNegated: Bool
         var needsFolder: Bool
     }
+
+    /// The classes such as `[:digit:]`, each with the first and the last byte of its ranges.
+    private static let classes: [String: String] = [
+        "alnum": "09AZaz", "alpha": "AZaz", "blank": "  \t\t", "cntrl": "\0\u{1f}\u{7f}\u{7f}", "digit": "09",
+        "graph": "!~", "lower": "az", "print": " ~", "punct": "!/:@[`{~", "space": "  \t\r", "upper": "AZ",
+        "xdigit": "09AFaf",
+    ]
 
     private var rules: [Rule] = []
     private var steps = 0
@@ -96,6 +103,12 @@ struct IgnoreRules: Sendable {
                 if isNegated { rest.removeFirst() }
                 var ranges: [ClosedRange<UInt8>] = []
                 while ranges.isEmpty || rest.first != UInt8(ascii: "]") {
+                    if let (name, bounds) = classes.first(where: { rest.starts(with: "[:\($0.key):]".utf8) }) {
+                        let ends = Array(bounds.utf8)
+                        ranges += stride(from: 0, to: ends.count, by: 2).map { ends[$0]...ends[$0 + 1] }
+                        rest.removeFirst(name.count + 4)
+                        continue
+                    }
                     // Without its end, the pattern matches nothing.
                     guard let low = rest.popFirst().map(unescaped) else { return [.byte([], isNegated: false)] }
                     var high = low

@@ -5,6 +5,8 @@
 actor NewRepositories {
     private struct Repository {
         let made = ContinuousClock.now
+        /// The cluster's revision at that time.
+        let revision: UInt64
         /// Those without a commit. `main` is among them until the model has a version.
         var branches: Set<String> = [Branch.main]
     }
@@ -26,24 +28,29 @@ actor NewRepositories {
     }
 
     /// Returns false if the repository is there already.
-    func add(_ id: Author.ID) -> Bool {
+    func add(_ id: Author.ID, at revision: UInt64?) -> Bool {
         guard !has(Branch.main, of: id) else { return false }
         if repositories.count >= Limits.newRepositoriesMax,
             let oldest = repositories.min(by: { $0.value.made < $1.value.made })
         {
             repositories[oldest.key] = nil
         }
-        repositories[id] = Repository()
+        repositories[id] = Repository(revision: revision ?? .max)
         return true
     }
 
     /// Returns false if the branch is there already.
     func add(_ branch: String, to id: Author.ID) throws -> Bool {
-        if branches(of: id).isEmpty, add(id) { repositories[id]?.branches = [] }
+        if branches(of: id).isEmpty, add(id, at: nil) { repositories[id]?.branches = [] }
         guard repositories[id]?.branches.count ?? 0 < Limits.newBranchesMax else {
             throw Refusal(.badRequest, "A repository can have \(Limits.newBranchesMax) branches at most.")
         }
         return repositories[id]?.branches.insert(branch).inserted ?? false
+    }
+
+    /// The model has a version of this revision.
+    func notePublish(at revision: UInt64, to id: Author.ID) {
+        if let made = repositories[id]?.revision, made < revision { remove([Branch.main], for: id) }
     }
 
     /// Forgets branches of a model, or all of them, for every token.

@@ -279,7 +279,7 @@ def test_an_empty_repository_gives_way_to_a_push_in_another_letter_case(world):
     door.request("POST", "/api/repos/create", {"name": "Org/M"})
     site.publish("org/m@1", content={"f": b"1"})
     move_model(door, "Org/M", "org/other", 404)
-    door.request("DELETE", "/api/repos/delete", {"name": "Org/M"}, status=404)
+    door.request("DELETE", "/api/repos/delete", {"name": "Org/M"}, status=400)
     means(site, door, b"1", "after the refusals")
 
 

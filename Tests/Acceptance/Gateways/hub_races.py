@@ -8,6 +8,7 @@ from harness.doors import Gateway, node_door
 from harness.hub_commits import commit, inline, slow_commit
 from harness.links import Link
 from harness.pairs import await_standby, follow
+from harness.small_models import folder
 
 API = "/api/models/org/m"
 MOVE = ("POST", "/api/repos/move", {"fromRepo": "org/m", "toRepo": "org/n"})
@@ -73,3 +74,45 @@ def test_a_move_stops_for_a_commit_to_the_new_name(world):
     door = two_versions(site := world.site())
     same(move(site, {"v1": lambda: commit(door, "org/n", inline("g", b"new"))}).status, 409, "the answer is")
     same(door.get("/org/n/resolve/main/g").body, b"new", "main has")
+
+
+def test_an_upload_does_not_begin_a_model_again_without_its_unchanged_files(world):
+    """The model goes while the body arrives, or after the client has heard that it may leave a file out."""
+    door = two_versions(site := world.site())
+    same(slow_commit(door, "org/m", lambda: door.request(*MOVE), inline("g", b"new")).status, 404, "the answer is")
+    preupload = ("POST", "/api/models/org/n/preupload/main", {"files": [{"path": "f", "size": 2}]})
+    expect(door.request(*preupload).json["files"][0].get("oid"), "the client may leave nothing out")
+    site("model", "delete", "org/n")
+    commit(door, "org/n", inline("g", b"new"), status=404)
+    door.request(*preupload)
+    commit(door, "org/n", inline("f", b"v2"), inline("g", b"new"))
+
+
+def test_only_the_commit_that_made_the_head_counts_as_repeated(world):
+    """All have the same message."""
+    door = node_door(world.site())
+    parent = commit(door, "org/m", inline("f", b"1"), inline("g", b"1")).json["commitOid"]
+    for _ in range(2):
+        commit(door, "org/m", ("deletedFile", {"path": "g"}), parentCommit=parent)
+    commit(door, "org/m", ("deletedFile", {"path": "mistyped"}), status=404)
+    commit(door, "org/m", inline("f", b"1"), parentCommit="abcdef12", status=412)
+
+
+def test_a_retired_main_is_missing_and_the_other_refs_stay(world):
+    """This token has made the repository, and the first version came by a push."""
+    door = node_door(site := world.site())
+    door.request("POST", "/api/repos/create", {"name": "org/m"})
+    site.publish("org/m@1", content={"f": b"1"})
+    door.request("POST", f"{API}/tag/main", {"tag": "v1"})
+    site("model", "retire", "org/m@1")
+    door.get(API, status=404)
+    refs = door.get(f"{API}/refs").json
+    same((refs["branches"], sorted(tag["name"] for tag in refs["tags"])), ([], ["1", "v1"]), "the refs are")
+    commit(door, "org/m", inline("f", b"2"), branch="missing", status=404)
+    site("model", "push", "org/m@v1", folder(world, {"f": b"1"}), says="never becomes the latest version")
+
+
+def test_a_gitignore_may_name_a_class_of_characters(world):
+    asked = {"gitIgnore": "[[:digit:]x].bin", "files": [{"path": f"{each}.bin", "size": 1} for each in "1xd"]}
+    answer = node_door(world.site()).request("POST", f"{API}/preupload/main", asked)
+    same([each["shouldIgnore"] for each in answer.json["files"]], [True, True, False], "the ignored files are")

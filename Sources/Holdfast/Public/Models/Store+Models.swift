@@ -99,8 +99,12 @@ extension Store {
     /// Says so if a new version is not the one that readers get by the model's name alone. A version that got the next
     /// number always is.
     func warningsIfNotLatest(_ result: PushResult) async -> [PushWarning] {
-        guard !result.isUnchanged, !result.model.isPartial, result.model.resolvable.ref == nil else { return [] }
         let model = result.model
+        if result.isUnchanged, !model.isFetched, let ref = model.resolvable.ref {
+            let text = "A Hub client has made \(model.reference) for \(ref), so it never becomes the latest version. "
+            return [PushWarning(.notLatest, text + "To deploy these files, push them as another version.")]
+        }
+        guard !result.isUnchanged, !model.isPartial, model.resolvable.ref == nil else { return [] }
         do throws(HoldfastError) {
             let question = ModelLogQuestion(name: model.name, isNewestFirst: false, resolving: AliasTable.latest)
             guard let latest = try await router.call(ModelLogRequests.log, question, deadline: deadline).resolved,
