@@ -115,3 +115,10 @@ def test_data_sets_pass_through_without_tokens_and_are_not_kept(world):
         gateway.acting(site.token).request(method, f"/api/datasets/org/rows/{write}", {}, status=404)
     expect(b"--upstream" in node_door(site).get("/api/datasets/org/rows", status=404).body, "a node names no way")
     same([each.path for each in hub.seen[hub_had:]], [], "the refused requests that went upstream")
+
+
+def test_a_file_of_a_data_set_is_downloaded_from_its_commit(world):
+    """A client that resumed at the branch would mix two versions."""
+    door = Gateway(world.site(), "--upstream", DataHub(world).api.url)
+    same(door.request("HEAD", "/datasets/org/rows/resolve/main/data/train.parquet").headers["Location"],
+         f"{door.url}/datasets/org/rows/resolve/{COMMIT}/data/train.parquet", "the location is")

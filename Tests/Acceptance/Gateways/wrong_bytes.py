@@ -189,3 +189,42 @@ def test_only_a_known_origin_gets_the_address_of_the_commit(world):
     told = proxy | {"X-Forwarded-Proto": "https", "X-Forwarded-Host": "example.com", "X-Forwarded-Prefix": "/hub"}
     same([head(headers)["Location"] for headers in ({}, proxy, told)],
          [door.url + path, None, "https://example.com/hub" + path], "the addresses")
+
+
+def test_a_resumed_download_is_cut_if_an_import_keeps_the_file_before_its_bytes_are_checked(world):
+    """Its fetch waits behind 16 others."""
+    (hub, content), site, other = upstream(world, 9 * MIB), world.site(), FakeHub(world)
+    has_bytes, is_kept, waiting = event(world), event(world), set()
+    other.commit(NAME, {"large.bin": content})
+    hub.commit("org/busy", {f"slow{number}": bytes([number]) * 20_000 for number in range(16)})
+
+    def lies(request, content):
+        if request.span(content).start == 0:
+            return request.send_file(bytes(len(content)))
+        has_bytes.wait()
+        return request.reply(403)
+
+    def slow(request, content):
+        waiting.add(content)
+        is_kept.wait()
+        request.send_file(content)
+
+    hub.faults |= {"large.bin": lies, "/slow": slow}
+    door = Gateway(site, "--upstream", hub.url, "--timeout", 120)
+    with door.open("GET", LARGE) as download:
+        download.read(MIB)
+        has_bytes.set()
+        expect(is_cut(download), "the first download has ended")
+    del hub.faults["large.bin"]
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        try:
+            for number in range(16):
+                pool.submit(door.get, f"/org/busy/resolve/main/slow{number}", status=None)
+            until("the other fetches had begun", lambda: len(waiting) == 16, 60)
+            with door.open("GET", LARGE, headers={"Range": f"bytes={MIB}-"}) as rest:
+                imports(site, other)
+                is_kept.set()
+                expect(is_cut(rest), "wrong bytes have ended as a complete download")
+        finally:
+            is_kept.set()
+    door.get(LARGE, {"Range": f"bytes={17 * MIB // 2}-"}, 412)
