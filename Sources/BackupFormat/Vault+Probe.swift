@@ -35,7 +35,7 @@ extension Vault {
         let deletes = try await deletes()
         let isBucket = if case .s3 = address { true } else { false }
         // What cannot be deleted stays for ever, so there are fewer tries then.
-        let count = deletes && isBucket ? 200 : 10
+        let count = deletes && isBucket ? try Self.testObjects() : 10
         var (tried, name) = ([String](), "")
         var fault: String?
         for _ in 0..<count where fault == nil {
@@ -92,6 +92,15 @@ extension Vault {
         if !isBucket { findings.append("If it is on NFS, mount it with the option noac on every node.") }
         if hasPassingCredentials { findings.append(passing("Backups stop", "init")) }
         return (deletes, findings)
+    }
+
+    /// How many objects a bucket must list and return at once. Each costs three requests.
+    private static func testObjects() throws(HoldfastError) -> Int {
+        guard let (name, text) = S3Environment.process.first("HOLDFAST_S3_TEST_OBJECTS") else { return 200 }
+        guard let count = Int(text), (10...1_000).contains(count) else {
+            throw HoldfastError(.invalidArgument, "\(name) is '\(text)'. Set it to a number from 10 to 1000.")
+        }
+        return count
     }
 
     /// Stores a test object, and returns its name. Each attempt adds a new name to `tried`.

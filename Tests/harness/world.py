@@ -32,6 +32,8 @@ class World(Caller):
         self.commands, self.sites, self.servers, self.liars, self.closing = [], [], [], [], contextlib.ExitStack()
         work.mkdir(parents=True)
         self.environment = os.environ | {"XDG_CONFIG_HOME": str(work / "config"), "TMPDIR": str(work)}
+        # The tests of the probe itself take the default of 200.
+        self.environment["HOLDFAST_S3_TEST_OBJECTS"] = "10"
 
     @property
     def seed(self): return self.find_seed()
