@@ -28,7 +28,7 @@ package enum Resolver {
         package var fetched: FetchedVersion?
         /// The value of `refLabel`.
         package var ref: String?
-        /// Whether `parentLabel` names a version.
+        /// Whether `parentLabel` says that the model had a commit before.
         package var hasParent: Bool
         /// Higher for a version that was published later.
         package var order: UInt64
@@ -218,7 +218,8 @@ package enum Resolver {
     /// a client would take a download of no files for a success.
     private static func awaitsFirstCommit(_ all: [Version]) -> Bool {
         let last = all.filter { $0.ref == nil || $0.ref == branchPrefix + main }.map(\.order).max() ?? 0
-        return all.contains { !$0.isDeleted && $0.order > last && !$0.hasParent }
+        let later = all.filter { $0.order > last }
+        return later.contains { !$0.isDeleted } && later.contains { !$0.hasParent }
     }
 
     /// The spellings that mean the same branch or tag as this one, as far as these listings show, which

@@ -123,9 +123,14 @@ struct Committer {
     private func hasMade(_ version: ModelVersion?) async throws -> Bool {
         guard !hasPublished, let version, version.message == commit.message else { return hasPublished }
         let all = try await branch.catalog.versions(of: author.name, as: author.store)
-        let previous = all.ancestry(of: version).dropFirst().first
+        let previous =
+            version.labels[Resolver.parentLabel] == nil
+            ? all.filter { $0.revision < version.revision }.latest : all.ancestry(of: version).dropFirst().first
         let files = try await branch.open(Branch.Head(version: previous, isAlias: false))?.files ?? []
-        return refusal(of: try await offThePool { [commit] in commit.applied(to: files) }, after: previous) == nil
+        let made = try await offThePool { [commit] in commit.applied(to: files) }
+        let held = try await branch.catalog.open(version, as: author.store).files
+        return refusal(of: made, after: previous) == nil && made.files.count == held.count
+            && made.files.allSatisfy { held.file(at: $0.path)?.sha256 == $0.sha256 }
     }
 
     private func refusal(of outcome: Commit.Outcome, after version: ModelVersion?) -> Refusal? {
@@ -182,7 +187,8 @@ struct Committer {
         options.labels[Resolver.authorLabel] = try await author.store.ownToken()?.name
         if isApart { options.labels[Resolver.refLabel] = Resolver.branchPrefix + branch.name }
         if isApart || head.version?.version != head.latest?.version {
-            options.labels[Resolver.parentLabel] = head.version?.version ?? ""
+            // No version is called `/`. It marks a branch that begins empty although `main` has a commit.
+            options.labels[Resolver.parentLabel] = head.version?.version ?? (head.latest == nil ? "" : "/")
         }
         if head.latest == nil || !isApart && branch.isMain {
             options.ifLatest = head.latest.map { .names($0.version) } ?? .absent

@@ -26,7 +26,7 @@ extension HubUploads {
         try await old.requireNotFetched(head: versions.first(where: \.isFetched))
         try await new.requireNotFetched()
         guard try await catalog.versions(of: new.name, as: new.store).isEmpty,
-            await !newRepositories.has(Branch.main, of: new.id)
+            try await !isNew(new, visit)
         else {
             throw Self.exists("A model repository called \(new.name)")
         }
@@ -63,11 +63,17 @@ extension HubUploads {
             // A concurrent move back to the old name may have deleted the copies. Both moves check after deleting, so at
             // least one of them notices, and undeletes its source.
             let held = try await catalog.versions(of: new.name, as: new.store)
-            guard moved.isSubset(of: held.map(Copy.init)) else {
+            let roots = Dictionary(held.map { ($0.version, $0.root) }) { $1 }
+            guard moved.allSatisfy({ roots[$0.version] == $0.root }) else {
                 for version in versions { try await old.store.undeleteModel(version.reference) }
                 throw Refusal(
                     .conflict,
                     "\(new.name) has lost versions during the move, so \(old.name) stays. Set its aliases again.")
+            }
+            // A forced failover may have lost a retirement.
+            let retired = Set(moved.filter(\.isRetired).map(\.version))
+            for copy in held where !copy.retired && retired.contains(copy.version) {
+                try await new.store.retire(copy.reference)
             }
             try await moveLateAliases(of: versions, from: old, to: new, holding: held)
         }.value
@@ -83,10 +89,11 @@ extension HubUploads {
         let (moved, events) = (Set(versions.map(\.version)), try await old.store.log(of: old.name))
         let deletions = Dictionary(
             events.filter { $0.kind == .deleted }.map { ($0.version, $0.revision) }, uniquingKeysWith: max)
+        let hasFailedOver = try await new.store.home(of: new.name).leap != new.home?.leap
         for event in events where event.kind == .aliasDeleted && event.revision == deletions[event.previous] {
             guard let alias = event.alias, let last = event.previous, moved.contains(last) else { continue }
             let present = held.first { $0.aliases.contains(alias) }?.version
-            let copied = present == nil ? nil : versions.first { $0.aliases.contains(alias) }?.version
+            let copied = present == nil && hasFailedOver ? nil : versions.first { $0.aliases.contains(alias) }?.version
             guard copied != last, present != last else { continue }
             do throws(HoldfastError) {
                 try await new.store.setAlias(alias, of: new.name, to: last, if: copied.map { .names($0) } ?? .absent)
@@ -104,7 +111,9 @@ extension HubUploads {
         let version, root: String
         let isRetired: Bool
 
-        init(_ model: ModelVersion) { (version, root, isRetired) = (model.version, model.root, model.retired) }
+        init(_ model: ModelVersion) {
+            (version, root, isRetired) = (model.version, model.root, model.retired && model.resolvable.tag == nil)
+        }
     }
 
     /// Copies a whole model. After a failure, the copies stay: another process may make the same move, and rely on them.

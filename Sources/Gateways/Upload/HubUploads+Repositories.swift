@@ -21,7 +21,9 @@ extension HubUploads {
             return try await !catalog.versions(of: author.name, as: author.store).isEmpty
         }
         let url = Self.url(of: author.name, visit)
-        if !hasVersions, await newRepositories.add(author.id, at: author.home?.revision) {
+        if !hasVersions, try await !isNew(author, visit),
+            await newRepositories.add(author.id, at: author.home?.revision)
+        {
             return try .json(["url": url, "name": author.name])
         }
         return try .json(["url": url, "error": "The repository \(author.name) exists already."], status: .conflict)
@@ -98,6 +100,9 @@ extension HubUploads {
             beginsEmpty = true
         }
         if beginsEmpty {
+            try await author.requireNotFetched()
+            if try await author.store.version(branch.name, of: author.name) != nil { throw isTag }
+            if case .version = try await meaning(of: Resolver.tagPrefix + branch.name, to: author) { throw isTag }
             try await author.require("alias")
             guard try await newRepositories.add(branch.name, to: author.id) else { throw exists }
             return WebResponse(.ok)
@@ -236,14 +241,18 @@ extension HubUploads {
         return try await Author(of: visit, to: Self.name(of: repository), in: self, isExact: isExact)
     }
 
+    /// Whether this token has made the repository under exactly this name, and it has had no version since.
+    func isNew(_ author: Author, _ visit: Visit) async throws -> Bool {
+        guard await newRepositories.has(Branch.main, of: author.id) else { return false }
+        return try await newBranches(of: author.name, in: catalog, for: visit, as: author.store).contains(Branch.main)
+    }
+
     /// Empty for a new repository. Throws for one that is missing or hidden.
     func versions(of author: Author, _ visit: Visit) async throws -> [ModelVersion] {
         let versions = try await visit.inTime { try await catalog.versions(of: author.name, as: author.store) }
         guard versions.isEmpty else { return versions }
-        let made = try await newBranches(of: author.name, in: catalog, for: visit, as: author.store)
         // Since the repository was made, a push or a fetch may have given its name to another model.
-        guard !author.isShadowed, made.contains(Branch.main), await newRepositories.has(Branch.main, of: author.id)
-        else {
+        guard !author.isShadowed, try await isNew(author, visit) else {
             throw Refusal.noModel(author.name)
         }
         return []

@@ -106,7 +106,7 @@ struct HubUploads: Sendable {
             let head = try await branch.head()
             try await author.requireNotFetched(head: head.version)
             if head.version == nil, !branch.isMain, await !newRepositories.has(branch.name, of: author.id),
-                try await catalog.hasVersions(author.name, as: author.store)
+                try await catalog.hasVersions(author.name, as: author.store), try await branch.named() == nil
             {
                 throw Refusal.noRevision(branch.name, of: name)
             }
@@ -138,7 +138,6 @@ struct HubUploads: Sendable {
                 try await offThePool { try Commit(body) }, to: branch, hadHead: hadHead, spool: spool, logger: logger)
             return try await queue.inTurn(of: name) { try await committer.run() }
         }
-        skipping.update { _ = $0.remove(branch.id) }
         await newRepositories.remove([branch.name, Branch.main], of: name)
         return try .json(
             ["commitOid": version.commit, "commitUrl": "\(Self.url(of: name, visit))/commit/\(version.commit)"])

@@ -103,7 +103,9 @@ struct IgnoreRules: Sendable {
                 if isNegated { rest.removeFirst() }
                 var ranges: [ClosedRange<UInt8>] = []
                 while ranges.isEmpty || rest.first != UInt8(ascii: "]") {
-                    if let (name, bounds) = classes.first(where: { rest.starts(with: "[:\($0.key):]".utf8) }) {
+                    if rest.first == UInt8(ascii: "["),
+                        let (name, bounds) = classes.first(where: { rest.starts(with: "[:\($0.key):]".utf8) })
+                    {
                         let ends = Array(bounds.utf8)
                         ranges += stride(from: 0, to: ends.count, by: 2).map { ends[$0]...ends[$0 + 1] }
                         rest.removeFirst(name.count + 4)

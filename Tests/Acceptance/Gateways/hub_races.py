@@ -95,7 +95,7 @@ def test_only_the_commit_that_made_the_head_counts_as_repeated(world):
     for _ in range(2):
         commit(door, "org/m", ("deletedFile", {"path": "g"}), parentCommit=parent)
     commit(door, "org/m", ("deletedFile", {"path": "mistyped"}), status=404)
-    commit(door, "org/m", inline("f", b"1"), parentCommit="abcdef12", status=412)
+    commit(door, "org/m", inline("f", b"1"), parentCommit=parent, status=412)
 
 
 def test_a_retired_main_is_missing_and_the_other_refs_stay(world):
