@@ -23,13 +23,14 @@ package struct FetchedVersion: Sendable {
     package let isPartial: Bool
     /// For a listing: the branch, tag or commit that was asked for, as `Resolver.spelling(of:)` spells it.
     package let revision: String?
-    /// For a listing, and a commit that has left its listings behind: what the upstream calls the model. Release 0.2.0 does not record it.
+    /// For a listing, and a commit that has left its listings behind: what the upstream calls the model.
+    /// Release 0.2.0 does not record it.
     package let upstreamName: String?
     /// For a pointer: the model that keeps the files.
     package let sameAs: String?
     /// For a commit of `main` that has left its listings behind: higher if `main` has named it later. It begins with
     /// the newest date that `main` had reached, so it sorts among dates, and a rollback outranks what it took back.
-    package let rankOnMain: String?
+    package var rankOnMain: String?
 
     /// Nil for a version that was pushed.
     package init?(name: String, version: String, labels: [String: String]) {
@@ -44,12 +45,15 @@ package struct FetchedVersion: Sendable {
         sameAs = version.hasPrefix(Self.pointerName) ? labels[Self.sameAsLabel] : nil
     }
 
+    /// A fetched version in a backup or a bucket, with the number of its upload.
+    package typealias Source = (upload: UInt64, version: FetchedVersion, isDeleted: Bool)
+
     /// The labels that change when it comes back from a backup, a bucket or an orphan, so that no branch moves by that.
     ///
     /// - Parameters:
-    ///   - left: the listings of its model that do not come with it, by the numbers of their uploads.
+    ///   - left: the listings of its model that do not come with it.
     ///   - newer: the listings of its model where it arrives that were published after it, the last one last.
-    package func labels(leaving left: [(upload: UInt64, version: FetchedVersion)], joining newer: [FetchedVersion])
+    package func labels(leaving left: [Source], joining newer: [FetchedVersion])
         -> [String: String]
     {
         if let revision {
@@ -60,14 +64,18 @@ package struct FetchedVersion: Sendable {
         }
         guard !isPartial else { return [:] }
         let listings = left.filter { $0.version.revision != nil }.sorted { $0.upload < $1.upload }
-        let onMain = listings.filter { $0.version.revision == Resolver.main }
+        // As in `Resolver.latest`, a deleted listing does not count for a commit that was fetched again.
+        let isListed = listings.contains { !$0.isDeleted && $0.version.commit == commit }
+        let onMain = listings.filter {
+            $0.version.revision == Resolver.main && !(isListed && $0.isDeleted && $0.version.commit == commit)
+        }
         var labels: [String: String] = [:]
         labels[Self.upstreamNameLabel] = listings.compactMap(\.version.upstreamName).last
         if let last = onMain.lastIndex(where: { $0.version.commit == commit }) {
             let (reached, number) = (onMain[...last].map(\.version.date).max() ?? date, String(onMain[last].upload))
             labels[Self.rankOnMainLabel] = "\(reached) \(String(repeating: "0", count: 20 - number.count))\(number)"
         } else {
-            labels[Resolver.refLabel] = listings.first { $0.version.commit == commit }?.version.revision
+            labels[Resolver.refLabel] = listings.last { $0.version.commit == commit }?.version.revision
         }
         return labels
     }

@@ -218,7 +218,7 @@ package enum Resolver {
     /// a client would take a download of no files for a success.
     private static func awaitsFirstCommit(_ all: [Version]) -> Bool {
         let last = all.filter { $0.ref == nil || $0.ref == branchPrefix + main }.map(\.order).max() ?? 0
-        let later = all.filter { $0.order > last }
+        let later = all.filter { $0.order > last && $0.fetched == nil }
         return later.contains { !$0.isDeleted } && later.contains { !$0.hasParent }
     }
 

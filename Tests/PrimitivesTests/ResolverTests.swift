@@ -140,9 +140,11 @@ import Testing
         source.fetch("2", as: "main")
         source.fetch("1", as: "main", whole: false)
         source.fetch("3", as: "refs/pr/3")
-        let left = source.all.compactMap { each in each.fetched.map { (upload: each.order, version: $0) } }
+        let left = source.all.compactMap { each in
+            each.fetched.map { (upload: each.order, version: $0, isDeleted: false) }
+        }
         target.fetch("1", as: "v1", whole: false)
-        for (_, whole) in left where !whole.isPartial {
+        for (_, whole, _) in left where !whole.isPartial {
             let own = ["holdfast.fetched": "m", "hf-commit": whole.commit, "hf-date": whole.date]
             target.add(whole.commit, own.merging(whole.labels(leaving: left, joining: [])) { $1 })
         }

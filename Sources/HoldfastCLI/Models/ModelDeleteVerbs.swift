@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Holdfast
+internal import Primitives
 internal import Synchronization
 
 /// `model delete NAME[@VERSION] [--now] [--force]`.
@@ -168,7 +169,11 @@ extension ModelDeletion {
             StandardOutput.line("If the second site has a bucket, run 'holdfast bucket check' there to erase its copy.")
         }
         guard freedAfterMilliseconds != nil else { return }
-        let target = versions.count == 1 ? "\(name)@\(versions[0])" : name
+        // A fetched commit brings its own listings back. The model's name would also undo earlier deletions.
+        let own = [FetchedVersion.filePrefix, FetchedVersion.listingPrefix + (versions.first ?? "").prefix(40)]
+        let isOne = versions.dropFirst().allSatisfy { word in own.contains { word.hasPrefix($0) } }
+        let hasWhole = versions.first?.hasPrefix(FetchedVersion.partialPrefix) == false
+        let target = versions.count == 1 || isOne && hasWhole ? "\(name)@\(versions[0])" : name
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)
         StandardOutput.line("Undo it with: holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")
     }

@@ -48,7 +48,8 @@ struct ModelReplay {
                 StandardError.line("Skipped the deletion of \(reference), because \(successor.reference) is missing.")
                 continue
             }
-            _ = try await global.withStore { store in try await store.deleteModel(reference) }
+            // Each partial version of a fetched commit has its own step.
+            _ = try await global.withStore { try await $0.delete([there], of: there.name, now: false, force: false) }
             document.modelsPushed += 1
         }
     }

@@ -23,7 +23,8 @@ extension Applier {
         return Refusal(
             .alreadyExists,
             "\(name) is another name of the fetched model \(home), and cannot get versions of its own. Use that model, "
-                + "with a token that may pull it.\(pointer?.holdsPushed == true ? "" : advice)")
+                + "with a token that may pull it, or choose another name with --as.\(pointer?.holdsPushed == true ? "" : advice)"
+        )
     }
 
     /// Refuses a commit of a Hub client that would hide another model, or take the name of a lost version.

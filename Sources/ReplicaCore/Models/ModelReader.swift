@@ -64,7 +64,10 @@ package enum ModelReader {
             let known = own.map { version in
                 var known = version.resolvable
                 if features < FeatureVersion.fourth { (known.fetched, known.isRetired) = (nil, false) }
-                if features < FeatureVersion.fifth { known.ref = nil }
+                if features < FeatureVersion.fifth {
+                    known.ref = nil
+                    known.fetched?.rankOnMain = nil
+                }
                 if features < FeatureVersion.fifth, known.fetched?.isPartial == true {
                     (known.fetched, known.isDeleted) = (nil, true)
                 }

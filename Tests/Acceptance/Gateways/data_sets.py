@@ -80,7 +80,8 @@ def test_data_sets_pass_through_without_tokens_and_are_not_kept(world):
     large, path = FILES["data/train.parquet"], "/datasets/org/rows/resolve/main/data/train.parquet"
     head = door.request("HEAD", path).headers
     same([head[name] for name in ("ETag", "Content-Length", "X-Repo-Commit", "Location", "X-Xet-Hash")],
-         [f'"{hashlib.sha256(large).hexdigest()}"', str(len(large)), COMMIT, None, None], "the headers of a large file")
+         [f'"{hashlib.sha256(large).hexdigest()}"', str(len(large)), COMMIT, door.url + path.replace("main", COMMIT),
+          None], "the headers of a large file")
     for _ in range(2):
         hub_had = len(hub.seen)
         part = gateway.get(path, {"Range": "bytes=7-99"}, 206)
@@ -115,10 +116,3 @@ def test_data_sets_pass_through_without_tokens_and_are_not_kept(world):
         gateway.acting(site.token).request(method, f"/api/datasets/org/rows/{write}", {}, status=404)
     expect(b"--upstream" in node_door(site).get("/api/datasets/org/rows", status=404).body, "a node names no way")
     same([each.path for each in hub.seen[hub_had:]], [], "the refused requests that went upstream")
-
-
-def test_a_file_of_a_data_set_is_downloaded_from_its_commit(world):
-    """A client that resumed at the branch would mix two versions."""
-    door = Gateway(world.site(), "--upstream", DataHub(world).api.url)
-    same(door.request("HEAD", "/datasets/org/rows/resolve/main/data/train.parquet").headers["Location"],
-         f"{door.url}/datasets/org/rows/resolve/{COMMIT}/data/train.parquet", "the location is")

@@ -179,6 +179,7 @@ def test_a_read_of_a_deleted_commit_does_not_make_it_latest(world):
     site("model", "delete", f"{NAME}@{commits[1]}")
     load(gateway(site, hub), NAME, commits[1])
     eventually("the commit was whole again", lambda: f"{NAME}@{commits[1]}.2" in site.versions())
+    site("model", "delete", f"{NAME}@{commits[1]}", status="failure", says="was fetched again")
     same(site.pull(NAME), good, "latest is")
 
 
@@ -245,7 +246,7 @@ def test_a_fetched_commit_is_deleted_and_undeleted_with_its_branches(world):
         imports(site, hub, f"{NAME}@dev")
     partial, node = hub.commit(NAME, model("partial")), node_door(site)
     gateway(site, hub).get(f"/api/models/{NAME}")
-    site("model", "delete", f"{NAME}@{sha}")
+    site("model", "delete", f"{NAME}@{sha}", says=f"model undelete {NAME}@{sha}")
     node.get(f"/{NAME}/resolve/{sha}/weights.bin", status=404)
     same(load(node, NAME, "dev"), models[0], "after the deletion, the branch has")
     site("model", "undelete", f"{NAME}@{sha}")

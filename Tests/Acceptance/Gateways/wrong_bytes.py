@@ -1,6 +1,7 @@
 """Wrong bytes from an upstream never end as a complete download, however the client goes on."""
 
 import concurrent.futures
+import http.client
 
 import pytest
 
@@ -224,7 +225,8 @@ def test_a_resumed_download_is_cut_if_an_import_keeps_the_file_before_its_bytes_
             with door.open("GET", LARGE, headers={"Range": f"bytes={MIB}-"}) as rest:
                 imports(site, other)
                 is_kept.set()
-                expect(is_cut(rest), "wrong bytes have ended as a complete download")
+                with pytest.raises(http.client.IncompleteRead) as cut:
+                    rest.read()
         finally:
             is_kept.set()
-    door.get(LARGE, {"Range": f"bytes={17 * MIB // 2}-"}, 412)
+    door.get(LARGE, {"Range": f"bytes={MIB + len(cut.value.partial)}-"}, 412)

@@ -45,7 +45,13 @@ extension Store {
                 chosen = [try await resolve(reference)].filter { $0.name == reference.name }
             }
             let commit = chosen.isEmpty ? word : chosen.first { $0.isFetched }?.fetchedCommit
-            if let commit { chosen += all.parts(onlyOf: commit) }
+            // A read may have fetched a deleted commit again. The listings then belong to that copy.
+            let twin = all.first { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit && !chosen.contains($0) }
+            if let twin, chosen.isEmpty || !now && chosen.allSatisfy(\.isDeleted) {
+                throw HoldfastError(
+                    .preconditionFailed, "That commit was fetched again. Use: holdfast model delete \(twin.reference)")
+            }
+            if let commit, twin == nil { chosen += all.parts(onlyOf: commit, now: now) }
         }
         guard !chosen.isEmpty else { throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, nil)) }
         // Versions that were deleted before keep their own day.
@@ -203,15 +209,17 @@ extension Store {
 extension [ModelVersion] {
     /// The partial versions that go with a commit. Commits share equal files, so those stay while another commit has no
     /// whole version. They then go with a later deletion.
-    fileprivate func parts(onlyOf commit: String) -> [ModelVersion] {
+    fileprivate func parts(onlyOf commit: String, now: Bool) -> [ModelVersion] {
         let others = filter { !$0.isDeleted && $0.fetchedCommit != commit }
         let wholes = Set(others.filter(\.isFetched).map(\.fetchedCommit))
         let areShared = others.contains { $0.fetched?.revision != nil && !wholes.contains($0.fetchedCommit) }
+        // Another commit that can still be undeleted must not lose its files for good.
+        let spared = wholes.union(now ? filter { $0.fetched?.revision != nil }.map(\.fetchedCommit) : [])
         return filter { part in
-            guard part.isPartial else { return false }
+            guard part.isPartial, part.fetched?.sameAs == nil else { return false }
             guard part.version.hasPrefix(FetchedVersion.filePrefix) else { return part.fetchedCommit == commit }
             return !areShared
-                && (part.fetchedCommit == commit || !part.isDeleted && !wholes.contains(part.fetchedCommit))
+                && (part.fetchedCommit == commit || !part.isDeleted && !spared.contains(part.fetchedCommit))
         }
     }
 
@@ -223,7 +231,9 @@ extension [ModelVersion] {
         return deleted.filter { listing in
             guard listing.fetched?.revision != nil else { return false }
             let at: Int64 = time(listing)
-            return deleted.filter(\.isFetched).min { abs(time($0) - at) < abs(time($1) - at) }?.version == word
+            // A deletion of many versions takes several steps.
+            let near = deleted.filter { $0.isFetched && abs(time($0) - at) < 60_000 }
+            return near.min { abs(time($0) - at) < abs(time($1) - at) }?.version == word
         }.map(\.version)
     }
 }

@@ -67,7 +67,9 @@ extension Store {
                 (version.notes.labels[Resolver.refLabel], version.notes.labels[Resolver.parentLabel]) = (nil, nil)
             } else if let fetched = version.fetched {
                 let left = contents.versions.filter { $0.name == version.name }
-                    .compactMap { each in each.fetched.map { (upload: each.upload, version: $0) } }
+                    .compactMap { each in
+                        each.fetched.map { (upload: each.upload, version: $0, isDeleted: each.deleted) }
+                    }
                 version.notes.labels.merge(fetched.labels(leaving: left, joining: [])) { $1 }
             }
             let ref = version.notes.labels[Resolver.refLabel]

@@ -65,6 +65,10 @@ extension BucketKeeper {
                 }
                 for (place, each) in zip(places, own) { wanted[place] = each }
             }
+            // A policy may have given a name both a pointer and versions. After the pointer, those would be refused.
+            wanted =
+                wanted.filter { $0.version.fetched?.sameAs == nil }
+                + wanted.filter { $0.version.fetched?.sameAs != nil }
             let labels = Set(wanted.map(\.version.version))
             if let reason = conflict(among: found.filter { labels.contains($0.version.version) }) ?? rivalry(in: wanted)
             {
@@ -72,7 +76,7 @@ extension BucketKeeper {
                 continue
             }
             outcome.deleted += found.filter { !isWanted($0) }.map(\.version.fullName)
-            let (left, present) = try await listings(of: name, among: fetched[name] ?? [], without: labels, record)
+            var (left, present) = try await listings(of: name, among: fetched[name] ?? [], without: labels, record)
             for each in wanted {
                 do throws(Refusal) {
                     let newer = present.lazy.filter { $0.record.time > each.version.record.time }.compactMap(\.fetched)
@@ -86,6 +90,7 @@ extension BucketKeeper {
                 } catch {
                     guard error.code != .notLeader, error.code != .unavailable else { throw error }
                     outcome.failed.append((each.version.fullName, error.message))
+                    if let source = Self.source(each) { left.append(source) }
                 }
             }
         }
@@ -135,7 +140,7 @@ extension BucketKeeper {
 
     /// What was fetched of a model and stays in the bucket, and the cluster's listings of it in their order.
     private func listings(of name: String, among all: [Found], without wanted: Set<String>, _ record: BucketRecord)
-        async throws(Refusal) -> (left: [(upload: UInt64, version: FetchedVersion)], present: [StoredVersion])
+        async throws(Refusal) -> (left: [FetchedVersion.Source], present: [StoredVersion])
     {
         guard !all.isEmpty else { return ([], []) }
         let present = try await read(record) { _, rows in
@@ -143,10 +148,11 @@ extension BucketKeeper {
                 $0.fetched?.revision != nil
             }.sorted { $0.publishedRevision < $1.publishedRevision }
         }
-        let left: [StoredVersion] = all.map(\.version).filter { !wanted.contains($0.version) }
-        return (
-            left.compactMap { each in each.fetched.map { (upload: each.record.uploadNumber, version: $0) } }, present
-        )
+        return (all.filter { !wanted.contains($0.version.version) }.compactMap(Self.source), present)
+    }
+
+    private static func source(_ found: Found) -> FetchedVersion.Source? {
+        found.version.fetched.map { (found.version.record.uploadNumber, $0, found.entry.state != .listed) }
     }
 
     /// Nil if one history has had all these versions of a model.
