@@ -79,7 +79,7 @@ def test_a_move_stops_for_a_commit_to_the_new_name(world):
 def test_an_upload_does_not_begin_a_model_again_without_its_unchanged_files(world):
     """The model goes while the body arrives, or after the client has heard that it may leave a file out."""
     door = two_versions(site := world.site())
-    same(slow_commit(door, "org/m", lambda: door.request(*MOVE), inline("g", b"new")).status, 404, "the answer is")
+    same(slow_commit(door, "org/m", lambda: door.request(*MOVE), inline("g", b"new")), 404, "the answer is")
     preupload = ("POST", "/api/models/org/n/preupload/main", {"files": [{"path": "f", "size": 2}]})
     expect(door.request(*preupload).json["files"][0].get("oid"), "the client may leave nothing out")
     site("model", "delete", "org/n")

@@ -4,7 +4,7 @@ import concurrent.futures
 
 import pytest
 
-from harness.checks import expect, same
+from harness.checks import same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
@@ -72,8 +72,7 @@ def test_a_slow_first_commit_hides_no_model_that_came_meanwhile(world, branch):
     rivals = {"org/fetched": lambda: load(door, "org/fetched", paths=["config.json"]),
               NAME: lambda: site.publish("Org/M@1", content=files)}
     for name, rival in rivals.items():
-        answer = slow_commit(door, name, rival, inline("README.md", b"text"), branch=branch)
-        expect(answer.status == 412, f"the answer is {answer.status} {answer.body}")
+        same(slow_commit(door, name, rival, inline("README.md", b"text"), branch=branch), 412, "the answer is")
         same(load(door, name), files, f"{name} has")
 
 
@@ -90,7 +89,7 @@ def test_a_commit_across_a_failover_takes_no_name_of_a_lost_version(world):
     def fail_over():
         old.kill_all()
         new("site", "promote", "--force", "--accept-loss", "unknown")
-    same(slow_commit(door, NAME, fail_over, inline("f", b"other")).status, 200, "the answer is")
+    same(slow_commit(door, NAME, fail_over, inline("f", b"other")), 200, "the answer is")
     door.get(f"/{NAME}/resolve/v1-0.hub.1/f", status=404)
 
 

@@ -196,7 +196,7 @@ def test_a_resumed_download_is_cut_if_an_import_keeps_the_file_before_its_bytes_
     """Its fetch waits behind 16 others."""
     (hub, content), site, other = upstream(world, 9 * MIB), world.site(), FakeHub(world)
     has_bytes, is_kept, waiting = event(world), event(world), set()
-    other.commit(NAME, {"large.bin": content})
+    other.commit(NAME, {"config.json": b"{}", "large.bin": content})
     hub.commit("org/busy", {f"slow{number}": bytes([number]) * 20_000 for number in range(16)})
 
     def lies(request, content):
