@@ -102,9 +102,14 @@ package enum Resolver {
         let pushed = visible.filter { all[$0].fetched == nil && all[$0].ref == nil }
         guard pushed.isEmpty else { return pushed.max { precedes(all[$0].word, all[$1].word) } }
         let listings = Dictionary(grouping: all.filter { $0.fetched?.revision != nil }) { $0.fetched?.commit }
+        // A commit has several copies if it was deleted, fetched again and undeleted.
+        let retired = Set(
+            all.filter { $0.isRetired && !$0.isDeleted && $0.fetched?.isPartial == false }.map(\.fetched?.commit))
         return visible.compactMap { index -> (index: Int, rank: (UInt64, String, UInt64))? in
             let version = all[index]
-            guard let fetched = version.fetched, !fetched.isPartial else { return nil }
+            guard let fetched = version.fetched, !fetched.isPartial, !retired.contains(fetched.commit) else {
+                return nil
+            }
             let own = listings[fetched.commit] ?? []
             let earlier = own.filter { $0.order < version.order }
             // A deleted listing counts for a commit that is undeleted, but not for one that a read has fetched again.

@@ -245,6 +245,9 @@ struct FetchedModel: Sendable {
             }
         }
         let word = try await find(listing.commit).name
+        guard try await self.listing(of: listing.commit) != nil else {
+            throw HoldfastError(.preconditionFailed, "Somebody has deleted \(name)@\(listing.commit) during its fetch.")
+        }
         return try await store.push(sources, as: name, options: options(word, Upstream.message, listing))
     }
 

@@ -201,8 +201,6 @@ final class PullThrough: Sendable {
             // The file that was missing the last time usually still is, so each file costs few questions.
             let (places, missing) = try await model.places(in: listing, from: search.missing)
             if let missing { return known.search.withLock { $0.missing = missing } }
-            // Somebody may have deleted the commit during the fetch.
-            guard try await model.listing(of: listing.commit) != nil else { return }
             if try await model.whole(listing.commit) == nil || isLost {
                 _ = try await model.publishWhole(listing, from: places)
             }

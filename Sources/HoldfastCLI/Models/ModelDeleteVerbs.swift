@@ -170,10 +170,11 @@ extension ModelDeletion {
         }
         guard freedAfterMilliseconds != nil else { return }
         // A fetched commit brings its own listings back. The model's name would also undo earlier deletions.
-        let own = [FetchedVersion.filePrefix, FetchedVersion.listingPrefix + (versions.first ?? "").prefix(40)]
+        let commit = String((versions.first ?? "").prefix(40))
+        let own =
+            Hex.isDigits(commit, count: 40) ? [FetchedVersion.filePrefix, FetchedVersion.listingPrefix + commit] : []
         let isOne = versions.dropFirst().allSatisfy { word in own.contains { word.hasPrefix($0) } }
-        let hasWhole = versions.first?.hasPrefix(FetchedVersion.partialPrefix) == false
-        let target = versions.count == 1 || isOne && hasWhole ? "\(name)@\(versions[0])" : name
+        let target = isOne && !versions.isEmpty ? "\(name)@\(versions[0])" : name
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)
         StandardOutput.line("Undo it with: holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")
     }

@@ -65,7 +65,7 @@ package enum ModelReader {
                 var known = version.resolvable
                 if features < FeatureVersion.fourth { (known.fetched, known.isRetired) = (nil, false) }
                 if features < FeatureVersion.fifth {
-                    known.ref = nil
+                    (known.ref, known.isDeleted) = (nil, known.isDeleted || known.isRetired)
                     known.fetched?.rankOnMain = nil
                 }
                 if features < FeatureVersion.fifth, known.fetched?.isPartial == true {

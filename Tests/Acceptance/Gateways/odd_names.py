@@ -179,8 +179,13 @@ def test_a_read_of_a_deleted_commit_does_not_make_it_latest(world):
     site("model", "delete", f"{NAME}@{commits[1]}")
     load(gateway(site, hub), NAME, commits[1])
     eventually("the commit was whole again", lambda: f"{NAME}@{commits[1]}.2" in site.versions())
-    site("model", "delete", f"{NAME}@{commits[1]}", status="failure", says="was fetched again")
+    for options in ([], ["--now"]):
+        site("model", "delete", f"{NAME}@{commits[1]}", *options, status="failure", says="was fetched again")
     same(site.pull(NAME), good, "latest is")
+    site("model", "undelete", f"{NAME}@{commits[1]}")
+    for verb in ("retire", "delete"):
+        site("model", verb, f"{NAME}@{commits[1]}")
+        same(site.pull(NAME), good, f"after '{verb}' of one of two copies, latest is")
 
 
 def test_the_commit_of_a_pushed_twin_of_a_fetched_model_is_found(world):
@@ -254,3 +259,14 @@ def test_a_fetched_commit_is_deleted_and_undeleted_with_its_branches(world):
     for each in (sha, partial):
         site("model", "delete", f"{NAME}@{each}")
     expect(sha not in site("model", "list", "--partial", "--json").text, "files of the deleted commit stay")
+
+
+def test_erasing_a_commit_spares_the_files_of_a_partial_one_that_can_be_undeleted(world):
+    hub, site, files = FakeHub(world), world.site(), model("shared")
+    whole, partial = hub.commit(NAME, files), hub.commit(NAME, files | {"more": b"more"}, branch="dev")
+    imports(site, hub, NAME)
+    load(gateway(site, hub), NAME, "dev", files)
+    site("model", "delete", f"{NAME}@{partial}")
+    site("model", "delete", f"{NAME}@{whole}", "--now")
+    site("model", "undelete", NAME)
+    same(load(node_door(site), NAME, "dev", files), files, "the branch has")

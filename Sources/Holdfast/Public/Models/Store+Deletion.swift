@@ -24,7 +24,8 @@ extension Store {
     /// Deletes a version, or all versions if the reference names none. They are hidden at once. Their bytes go after a
     /// day, or earlier if a disk runs full; until then `undeleteModel` brings them back.
     ///
-    /// The listings of a fetched commit are deleted with it. So are its single files, unless another commit may need them.
+    /// The listings and other copies of a fetched commit are deleted with it. So are its single files,
+    /// unless another commit may need them.
     ///
     /// Up to 32 versions are deleted in one step. If a call for more of them fails, call it again.
     ///
@@ -45,13 +46,16 @@ extension Store {
                 chosen = [try await resolve(reference)].filter { $0.name == reference.name }
             }
             let commit = chosen.isEmpty ? word : chosen.first { $0.isFetched }?.fetchedCommit
-            // A read may have fetched a deleted commit again. The listings then belong to that copy.
-            let twin = all.first { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit && !chosen.contains($0) }
-            if let twin, chosen.isEmpty || !now && chosen.allSatisfy(\.isDeleted) {
-                throw HoldfastError(
-                    .preconditionFailed, "That commit was fetched again. Use: holdfast model delete \(twin.reference)")
+            // A read may have fetched a deleted commit again. That copy would go on serving its weights.
+            let twins = all.filter {
+                $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit && $0.version != chosen.first?.version
             }
-            if let commit, twin == nil { chosen += all.parts(onlyOf: commit, now: now) }
+            if let twin = twins.first, chosen.allSatisfy(\.isDeleted) || now {
+                throw HoldfastError(
+                    .preconditionFailed,
+                    "That commit was fetched again. First use: holdfast model delete \(twin.reference)")
+            }
+            if let commit { chosen += twins + all.parts(onlyOf: commit, now: now) }
         }
         guard !chosen.isEmpty else { throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, nil)) }
         // Versions that were deleted before keep their own day.
@@ -210,16 +214,15 @@ extension [ModelVersion] {
     /// The partial versions that go with a commit. Commits share equal files, so those stay while another commit has no
     /// whole version. They then go with a later deletion.
     fileprivate func parts(onlyOf commit: String, now: Bool) -> [ModelVersion] {
-        let others = filter { !$0.isDeleted && $0.fetchedCommit != commit }
+        // Another commit that can still be undeleted must not lose its files for good.
+        let others = filter { (now || !$0.isDeleted) && $0.fetchedCommit != commit }
         let wholes = Set(others.filter(\.isFetched).map(\.fetchedCommit))
         let areShared = others.contains { $0.fetched?.revision != nil && !wholes.contains($0.fetchedCommit) }
-        // Another commit that can still be undeleted must not lose its files for good.
-        let spared = wholes.union(now ? filter { $0.fetched?.revision != nil }.map(\.fetchedCommit) : [])
         return filter { part in
             guard part.isPartial, part.fetched?.sameAs == nil else { return false }
             guard part.version.hasPrefix(FetchedVersion.filePrefix) else { return part.fetchedCommit == commit }
             return !areShared
-                && (part.fetchedCommit == commit || !part.isDeleted && !spared.contains(part.fetchedCommit))
+                && (part.fetchedCommit == commit || !part.isDeleted && !wholes.contains(part.fetchedCommit))
         }
     }
 
@@ -233,7 +236,8 @@ extension [ModelVersion] {
             let at: Int64 = time(listing)
             // A deletion of many versions takes several steps.
             let near = deleted.filter { $0.isFetched && abs(time($0) - at) < 60_000 }
-            return near.min { abs(time($0) - at) < abs(time($1) - at) }?.version == word
+            let least: Int64? = near.map { abs(time($0) - at) }.min()
+            return near.contains { $0.version == word && abs(time($0) - at) == least }
         }.map(\.version)
     }
 }
