@@ -110,6 +110,11 @@ extension Catalog {
         }
     }
 
+    /// All that has happened to a model.
+    func log(of name: String, as caller: Store) async throws -> [ModelEvent] {
+        try await read(as: caller) { try await $0.log(of: name, consistency: $1) }
+    }
+
     /// Nil as for `home(of:as:)`. Throws a 409 for a name that could mean several models.
     ///
     /// - Parameter forFetching: throws if the cluster is too old to keep fetched files.

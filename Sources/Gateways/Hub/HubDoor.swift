@@ -170,7 +170,11 @@ struct HubDoor: Sendable {
         case .upstream(let kept) where fetches:
             found = try await pullThrough.version(
                 at: Resolver.spelling(of: revision), kept: kept, in: history, for: caller)
-        case .empty: return .empty
+        case .empty:
+            // `main` may have been an alias of another branch's commit.
+            let events = try await catalog.log(of: history.name, as: caller)
+            let begun = history.versions.filter { !$0.resolvable.hasParent }.map(\.revision).max() ?? 0
+            return events.contains { $0.alias == Resolver.main && $0.revision > begun } ? nil : .empty
         case .upstream, .nothing: break
         }
         guard let found else { return nil }

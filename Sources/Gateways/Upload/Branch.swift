@@ -41,6 +41,13 @@ struct Branch: Sendable {
 
     var isMain: Bool { name == Self.main }
 
+    /// The refusal of an upload that has counted on the branch's files.
+    var vanished: Refusal {
+        Refusal(
+            .notFound, code: "RevisionNotFound",
+            "The branch \(name) of \(author.name) was deleted or moved during this upload. Nothing was committed.")
+    }
+
     /// The version that has the branch's name, as an alias or as its own.
     func named() async throws -> ModelVersion? { try await version(name) }
 

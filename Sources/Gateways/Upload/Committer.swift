@@ -48,12 +48,7 @@ struct Committer {
     private mutating func attempt() async throws -> ModelVersion? {
         let head = try await branch.head()
         // The commit would make a deleted branch again, without its other files.
-        if hadHead, head.version == nil {
-            throw Refusal(
-                .notFound, code: "RevisionNotFound",
-                "The branch \(branch.name) of \(author.name) was deleted or moved during this upload. Nothing was committed."
-            )
-        }
+        if hadHead, head.version == nil { throw branch.vanished }
         try await author.requireNotFetched(head: head.version)
         let base = try await branch.open(head)
         let outcome = try await offThePool { [commit] in commit.applied(to: base?.files ?? []) }

@@ -24,6 +24,7 @@ extension HubUploads {
         if !hasVersions, try await !isNew(author, visit),
             await newRepositories.add(author.id, at: author.home?.revision)
         {
+            skipping.update { $0 = $0.filter { ($0.token, $0.model) != (author.id.token, author.name.lowercased()) } }
             return try .json(["url": url, "name": author.name])
         }
         return try .json(["url": url, "error": "The repository \(author.name) exists already."], status: .conflict)
@@ -104,7 +105,9 @@ extension HubUploads {
             if try await author.store.version(branch.name, of: author.name) != nil { throw isTag }
             if case .version = try await meaning(of: Resolver.tagPrefix + branch.name, to: author) { throw isTag }
             try await author.require("alias")
-            guard try await newRepositories.add(branch.name, to: author.id) else { throw exists }
+            guard try await newRepositories.add(branch.name, to: author.id, at: author.home?.revision) else {
+                throw exists
+            }
             return WebResponse(.ok)
         }
         let version = try await version(at: start ?? Branch.main, of: author)

@@ -29,9 +29,13 @@ extension HubUploads {
         }
         let repeats = asked.files.contains { base?.files.file(at: $0.path) != nil }
         let maySkip = repeats ? try await target.branch.vouches(for: target.head) : false
-        skipping.update { all in
-            if all.count >= Limits.newRepositoriesMax { all.removeFirst() }
-            if maySkip { all.insert(target.branch.id) } else if base == nil { all.remove(target.branch.id) }
+        // A client asks once for each 256 files, so the branch may go between two questions.
+        if base == nil, stopSkipping(on: target.branch) { throw target.branch.vanished }
+        if maySkip {
+            skipping.update { all in
+                if all.count >= Limits.newRepositoriesMax { all.removeFirst() }
+                all.insert(target.branch.id)
+            }
         }
         let (files, newBytes) = try await offThePool { [patterns] in
             var (rules, newBytes) = (try IgnoreRules(patterns ?? []), UInt64(0))
@@ -54,6 +58,9 @@ extension HubUploads {
         try await spool.requireRoom(for: newBytes)
         return try .json(["files": files])
     }
+
+    /// Returns whether the client has heard since its last commit that it may leave files out.
+    func stopSkipping(on branch: Branch) -> Bool { skipping.update { $0.remove(branch.id) != nil } }
 
     // MARK: Git LFS
 

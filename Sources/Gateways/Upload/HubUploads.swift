@@ -15,7 +15,7 @@ struct HubUploads: Sendable {
     let spool: Spool
     let newRepositories = NewRepositories()
     let queue = CommitQueue()
-    /// The branches for which a token's last `preupload` has named files that the commit may leave out.
+    /// The branches for which a `preupload` has named files that the commit may leave out.
     let skipping = Watched<Set<Branch.ID>>([])
 
     init(directory: String, logger: Logger) { (self.logger, spool) = (logger, Spool(directory: directory)) }
@@ -69,11 +69,9 @@ struct HubUploads: Sendable {
         // Somebody may have fetched the name since. Then it is the upstream's, and takes no commit.
         let (home, id) = (try await catalog.home(of: name, as: caller), Author.ID(token: token.id, name: made))
         if let home, !home.wasPushed, home.fetched != nil { return [] }
-        // The first version may have come in another way. If it was deleted or retired since, `main` is not empty.
-        if home?.wasPushed == true, home?.keepsBranchesApart == true,
-            let last = try await catalog.everyVersion(of: home?.name ?? made, as: caller).map(\.revision).max()
-        {
-            await newRepositories.notePublish(at: last, to: id)
+        // A branch may have got its first version in another way. If it has lost that since, it is not empty.
+        if let pushed = home?.name {
+            await newRepositories.note(try await catalog.log(of: pushed, as: caller), for: id)
         }
         return await newRepositories.branches(of: id)
     }
@@ -105,7 +103,9 @@ struct HubUploads: Sendable {
             try await author.require("push", "pull")
             let head = try await branch.head()
             try await author.requireNotFetched(head: head.version)
-            if head.version == nil, !branch.isMain, await !newRepositories.has(branch.name, of: author.id),
+            if head.version == nil, !branch.isMain,
+                try await !newBranches(of: author.name, in: catalog, for: visit, as: author.store).contains(
+                    branch.name),
                 try await catalog.hasVersions(author.name, as: author.store), try await branch.named() == nil
             {
                 throw Refusal.noRevision(branch.name, of: name)
@@ -133,7 +133,7 @@ struct HubUploads: Sendable {
         let stated = visit.headers.first(name: "Content-Length").flatMap { Int($0) } ?? Limits.commitBytesMax
         let version = try await queue.holding(min(stated, Limits.commitBytesMax)) {
             let body = try await visit.request.body.collect(upTo: Limits.commitBytesMax)
-            let hadHead = target.head.version != nil || skipping.value.contains(branch.id)
+            let hadHead = stopSkipping(on: branch) || target.head.version != nil
             var committer = Committer(
                 try await offThePool { try Commit(body) }, to: branch, hadHead: hadHead, spool: spool, logger: logger)
             return try await queue.inTurn(of: name) { try await committer.run() }

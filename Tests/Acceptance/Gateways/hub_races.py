@@ -86,6 +86,9 @@ def test_an_upload_does_not_begin_a_model_again_without_its_unchanged_files(worl
     commit(door, "org/n", inline("g", b"new"), status=404)
     door.request(*preupload)
     commit(door, "org/n", inline("f", b"v2"), inline("g", b"new"))
+    door.request(*preupload)
+    site("model", "delete", "org/n")
+    door.request(*preupload, status=404)
 
 
 def test_only_the_commit_that_made_the_head_counts_as_repeated(world):
@@ -116,3 +119,16 @@ def test_a_gitignore_may_name_a_class_of_characters(world):
     asked = {"gitIgnore": "[[:digit:]x].bin", "files": [{"path": f"{each}.bin", "size": 1} for each in "1xd"]}
     answer = node_door(world.site()).request("POST", f"{API}/preupload/main", asked)
     same([each["shouldIgnore"] for each in answer.json["files"]], [True, True, False], "the ignored files are")
+
+
+def test_a_branch_that_was_deleted_elsewhere_is_not_empty_again(world):
+    """Both had no commit at first, and became aliases by the command line."""
+    door = node_door(site := world.site())
+    door.request("POST", "/api/repos/create", {"name": "org/m"})
+    door.request("POST", f"{API}/branch/prod", {})
+    commit(door, "org/m", inline("f", b"1"), branch="dev")
+    for branch in ("prod", "main"):
+        same(door.get(f"{API}/revision/{branch}").json["siblings"], [], f"the files of {branch} are")
+        site("model", "alias", "set", "org/m", branch, 1)
+        site("model", "alias", "delete", "org/m", branch)
+        door.get(f"{API}/revision/{branch}", status=404)
