@@ -21,7 +21,10 @@ struct HubDoor: Sendable {
         do {
             if let response = try await dataSets?.answer(visit) { return response }
             if let address = HubAddress(download: visit.path) { return try await download(address, visit) }
-            if let response = try await uploads.answer(visit) { return response }
+            let written = try await uploads.answer(visit) { revision, author in
+                _ = try await snapshot(of: author.name, at: revision, visit.renewed(), as: author.store)
+            }
+            if let written { return written }
             return try await read(visit, as: try await visit.inTime { try await visit.reader() })
         } catch {
             var refusal = Refusal(error)

@@ -75,7 +75,7 @@ extension HubUploads {
 
     // MARK: Branches
 
-    func createBranch(_ word: String, of name: String, _ visit: Visit) async throws -> WebResponse {
+    func createBranch(_ word: String, of name: String, _ visit: Visit, look: Look) async throws -> WebResponse {
         struct Question: Decodable { var startingPoint: String? }
         let author = try await Author(of: visit, to: name, in: self)
         let branch = try Branch(word, of: author, in: catalog)
@@ -88,6 +88,15 @@ extension HubUploads {
             .badRequest, "\(branch.name) is or was the name of a tag or a version. Choose another name.")
         guard !branch.isMain else { throw exists }
         if let named = try await branch.named() { throw named.version == branch.name ? isTag : exists }
+        if author.home?.wasPushed == false, !isEmpty {
+            try await author.require("alias")
+            try await look(start ?? Branch.main, author)
+            do {
+                try await look(branch.name, author)
+            } catch let refusal as Refusal where refusal.status != .unauthorized {
+                // The upstream lacks that name, or does not tell. An outage must not prevent a promotion.
+            }
+        }
         // An alias would hide what was loaded from the upstream under this name.
         if let history = try await catalog.history(of: author.name, as: author.store) {
             for (prefix, refusal) in [(Resolver.branchPrefix, exists), (Resolver.tagPrefix, isTag)] {
@@ -269,9 +278,14 @@ extension HubUploads {
         case .upstream(let kept): commit = kept.first?.fetchedCommit
         case .empty, .nothing: commit = nil
         }
-        guard let commit,
-            let whole = try await FetchedModel(name: author.name, store: author.store, catalog: catalog).whole(commit)
-        else { throw Refusal.noRevision(revision, of: author.name) }
+        guard let commit else { throw Refusal.noRevision(revision, of: author.name) }
+        guard let whole = try await FetchedModel(name: author.name, store: author.store, catalog: catalog).whole(commit)
+        else {
+            throw Refusal(
+                .notFound, code: "RevisionNotFound",
+                "The cluster lacks files of \(author.name) at \(revision). Fetch them with: holdfast model import "
+                    + "hf://\(author.name)@\(commit)")
+        }
         return whole
     }
 

@@ -379,3 +379,8 @@ def test_creating_a_branch_that_was_fetched_changes_nothing(world):
     door.request("POST", f"/api/models/{NAME}/branch/dev", {}, status=409)
     same(load(door, NAME, "dev"), files, "the branch has")
     door.request("POST", f"/api/models/{NAME}/branch/ours", {})
+    for branch in ("main", "unread"):
+        hub.commit(NAME, model("newer"), branch=branch)
+    door.request("POST", f"/api/models/{NAME}/branch/unread", {}, status=409)
+    refusal = door.request("POST", f"/api/models/{NAME}/branch/prod", {}, status=404)
+    expect(b"model import" in refusal.body, f"a branch from a main that has moved gets {refusal.body}")
