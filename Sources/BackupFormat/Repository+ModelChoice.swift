@@ -124,7 +124,10 @@ extension BackupContents {
                 // A backup lists the versions in their order.
                 return Resolver.latest(among: known) { _, _ in true }.map { all[$0] }
             }
-            return latest(among: main.filter { $0.retired != true }) ?? latest(among: main)
+            // A fetched commit is retired with all its copies.
+            let retired = Set(main.filter { $0.retired == true && !$0.deleted }.compactMap(\.fetched?.commit))
+            return latest(among: main.filter { $0.retired != true && !retired.contains($0.fetched?.commit ?? "") })
+                ?? latest(among: main)
         }
         // Moving a Hub tag creates a new version. A backup does not record which of these was deleted last.
         let named = own.filter {

@@ -186,6 +186,13 @@ def test_a_read_of_a_deleted_commit_does_not_make_it_latest(world):
     for verb in ("retire", "delete"):
         site("model", verb, f"{NAME}@{commits[1]}")
         same(site.pull(NAME), good, f"after '{verb}' of one of two copies, latest is")
+    site("model", "undelete", f"{NAME}@{commits[1]}.2")
+    site.adopt(world.folder())
+    site.back_up()
+    same(site.json("backup", "extract", "--model", NAME)["source"], f"{NAME}@{commits[0]}", "an extract takes")
+    for options in ([], ["--now"]):
+        site("model", "delete", f"{NAME}@{commits[1]}", *options)
+    site("model", "undelete", f"{NAME}@{commits[1]}.2", status="failure")
 
 
 def test_the_commit_of_a_pushed_twin_of_a_fetched_model_is_found(world):

@@ -48,9 +48,9 @@ extension Store {
             let commit = chosen.isEmpty ? word : chosen.first { $0.isFetched }?.fetchedCommit
             // A read may have fetched a deleted commit again. That copy would go on serving its weights.
             let twins = all.filter {
-                $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit && $0.version != chosen.first?.version
+                $0.isFetched && $0.fetchedCommit == commit && $0.version != chosen.first?.version
             }
-            if let twin = twins.first, chosen.allSatisfy(\.isDeleted) || now {
+            if let twin = twins.first(where: { !$0.isDeleted }), chosen.allSatisfy(\.isDeleted) || now {
                 throw HoldfastError(
                     .preconditionFailed,
                     "That commit was fetched again. First use: holdfast model delete \(twin.reference)")
@@ -126,11 +126,11 @@ extension Store {
                 "No version of \(reference.name) can be undeleted. List those that can with: holdfast model list --deleted"
             )
         }
-        var listings: [String] = []
+        var parts: [String] = []
         if let word = reference.version, Hex.isDigits(String(word.prefix(40)), count: 40) {
-            listings = try await storedVersions(of: reference.name).listings(deletedWith: word)
+            parts = try await storedVersions(of: reference.name).parts(deletedWith: word)
         }
-        _ = try await change(versions + listings, of: reference.name, to: .undeleted, force: false)
+        _ = try await change(versions + parts, of: reference.name, to: .undeleted, force: false)
         return versions
     }
 
@@ -226,18 +226,20 @@ extension [ModelVersion] {
         }
     }
 
-    /// The listings that were deleted with this whole commit, and not with another copy of it.
-    fileprivate func listings(deletedWith word: String) -> [String] {
-        let commit = first { $0.version == word && $0.isFetched }?.fetchedCommit
-        let deleted = filter { $0.isDeleted && $0.fetchedCommit == commit }
-        func time(_ version: ModelVersion) -> Int64 { Int64(clamping: version.freedAfterMilliseconds ?? 0) }
-        return deleted.filter { listing in
-            guard listing.fetched?.revision != nil else { return false }
-            let at: Int64 = time(listing)
-            // A deletion of many versions takes several steps.
-            let near = deleted.filter { $0.isFetched && abs(time($0) - at) < 60_000 }
-            let least: Int64? = near.map { abs(time($0) - at) }.min()
-            return near.contains { $0.version == word && abs(time($0) - at) == least }
-        }.map(\.version)
+    /// The listings and other copies of a whole commit that were deleted with it.
+    fileprivate func parts(deletedWith word: String) -> [String] {
+        guard let whole = first(where: { $0.version == word && $0.isFetched && $0.isDeleted }) else { return [] }
+        let deleted = filter { $0.isDeleted && $0.fetchedCommit == whole.fetchedCommit && $0.version != word }
+        func gap(_ one: ModelVersion, _ other: ModelVersion) -> UInt64 {
+            let (first, second) = (one.freedAfterMilliseconds ?? 0, other.freedAfterMilliseconds ?? 0)
+            return Swift.max(first, second) - Swift.min(first, second)
+        }
+        let copies = deleted.filter(\.isFetched)
+        // A deletion of many versions takes several steps. So a listing goes with the copy that is nearest in time.
+        let listings = deleted.filter { listing in
+            listing.fetched?.revision != nil && gap(listing, whole) < 60_000
+                && copies.allSatisfy { gap(listing, whole) <= gap(listing, $0) }
+        }
+        return (copies.filter { gap($0, whole) == 0 } + listings).map(\.version)
     }
 }
