@@ -93,7 +93,8 @@ extension Catalog {
         try await find(name, as: caller)?.home
     }
 
-    private func find(_ name: String, as caller: Store) async throws -> (home: ModelHome, isCurrent: Bool)? {
+    /// The same, and whether the primary has said so.
+    func find(_ name: String, as caller: Store) async throws -> (home: ModelHome, isCurrent: Bool)? {
         guard Names.isModel(name) else { return nil }
         do {
             let (home, consistency) = try await read(as: caller) { (try await $0.home(of: name, consistency: $1), $1) }

@@ -19,6 +19,9 @@ struct Author: Sendable {
     /// The model, in its own letter case.
     var name: String { id.name }
 
+    /// The cluster's revision when the request arrived. It is never below the last leap.
+    var revision: Revision? { home.map { max($0.revision, $0.leap ?? 0) } }
+
     /// The caller of a request. It has shown a good token, and may not have any right to the model.
     ///
     /// - Parameter isExact: no other spelling of the name is meant.

@@ -78,7 +78,7 @@ extension HubUploads {
             try await moveLateAliases(of: versions, from: old, to: new, holding: held)
         }.value
         await newRepositories.remove(of: old.name)
-        if versions.isEmpty { _ = await newRepositories.add(new.id, at: new.home?.revision) }
+        if versions.isEmpty { _ = await newRepositories.add(new.id, at: new.revision) }
     }
 
     /// Repeats under the new name the moves of aliases that came between the copy and the deletion of these versions.

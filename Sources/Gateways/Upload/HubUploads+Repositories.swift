@@ -22,7 +22,7 @@ extension HubUploads {
         }
         let url = Self.url(of: author.name, visit)
         if !hasVersions, try await !isNew(author, visit),
-            await newRepositories.add(author.id, at: author.home?.revision)
+            await newRepositories.add(author.id, at: author.revision)
         {
             skipping.update { $0 = $0.filter { ($0.token, $0.model) != (author.id.token, author.name.lowercased()) } }
             return try .json(["url": url, "name": author.name])
@@ -91,17 +91,7 @@ extension HubUploads {
         if author.home?.wasPushed == false, !isEmpty {
             try await author.require("alias")
             try await look(start ?? Branch.main, author)
-            do {
-                try await look(branch.name, author)
-            } catch let refusal as Refusal where refusal.status != .unauthorized {
-                // The upstream lacks that name, or does not tell. An outage must not prevent a promotion.
-            }
-        }
-        // An alias would hide what was loaded from the upstream under this name.
-        if let history = try await catalog.history(of: author.name, as: author.store) {
-            for (prefix, refusal) in [(Resolver.branchPrefix, exists), (Resolver.tagPrefix, isTag)] {
-                if case .upstream(let kept) = history.meaning(of: prefix + branch.name), !kept.isEmpty { throw refusal }
-            }
+            if try await upstreamHas(branch, look) { throw exists }
         }
         let from = Resolver.word(of: start ?? Branch.main)
         let hasNoCommit = await newRepositories.has(from, of: author.id)
@@ -114,7 +104,7 @@ extension HubUploads {
             if try await author.store.version(branch.name, of: author.name) != nil { throw isTag }
             if case .version = try await meaning(of: Resolver.tagPrefix + branch.name, to: author) { throw isTag }
             try await author.require("alias")
-            guard try await newRepositories.add(branch.name, to: author.id, at: author.home?.revision) else {
+            guard try await newRepositories.add(branch.name, to: author.id, at: author.revision) else {
                 throw exists
             }
             return WebResponse(.ok)
@@ -126,6 +116,24 @@ extension HubUploads {
             throw isTag
         }
         return WebResponse(.ok)
+    }
+
+    /// Whether a fetched model has this branch. Throws if the name may be a tag of the upstream, which an alias would hide.
+    private func upstreamHas(_ branch: Branch, _ look: Look) async throws -> Bool {
+        let spellings = [Resolver.branchPrefix + branch.name, Resolver.tagPrefix + branch.name]
+        for spelling in spellings {
+            do {
+                try await look(spelling, branch.author)
+            } catch let refusal as Refusal where refusal.status != .unauthorized {
+                // The upstream lacks that name, or does not tell. An outage must not prevent a promotion.
+            }
+        }
+        let listed =
+            try await catalog.history(of: branch.author.name, as: branch.author.store)?.versions
+            .filter { !$0.isDeleted }.compactMap(\.fetched?.revision) ?? []
+        if listed.contains(spellings[0]) { return true }
+        guard listed.contains(spellings[1]) || listed.contains(branch.name) else { return false }
+        throw Refusal(.badRequest, "The upstream has a tag or a branch called \(branch.name). Choose another name.")
     }
 
     /// Its versions stay.

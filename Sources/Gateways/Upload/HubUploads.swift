@@ -69,11 +69,14 @@ struct HubUploads: Sendable {
         guard let token = try? visit.token(),
             let made = await newRepositories.spelling(of: Author.ID(token: token.id, name: name))
         else { return [] }
+        // A standby may not have heard of the first version.
+        guard let (home, isCurrent) = try await catalog.find(name, as: caller), isCurrent else { return [] }
         // Somebody may have fetched the name since. Then it is the upstream's, and takes no commit.
-        let (home, id) = (try await catalog.home(of: name, as: caller), Author.ID(token: token.id, name: made))
-        if let home, !home.wasPushed, home.fetched != nil { return [] }
+        if !home.wasPushed, home.fetched != nil { return [] }
+        let id = Author.ID(token: token.id, name: made)
+        await newRepositories.forget(madeBefore: home.leap ?? 0, for: id)
         // A branch may have got its first version in another way. If it has lost that since, it is not empty.
-        if let pushed = home?.name {
+        if let pushed = home.name {
             await newRepositories.note(try await catalog.log(of: pushed, as: caller), for: id)
         }
         return await newRepositories.branches(of: id)

@@ -51,10 +51,15 @@ actor NewRepositories {
 
     /// Forgets the branches that have named a version since they were made.
     func note(_ events: [ModelEvent], for id: Author.ID) {
-        for event in events where event.alias != nil || event.kind == .published {
+        for event in events where event.alias != nil || [.published, .undeleted].contains(event.kind) {
             let branch = event.alias ?? Branch.main
             if let made = repositories[id]?.branches[branch], made < event.revision { remove([branch], for: id) }
         }
+    }
+
+    /// Forgets the branches whose first versions a failover or a restore may have lost.
+    func forget(madeBefore leap: Revision, for id: Author.ID) {
+        remove(Set((repositories[id]?.branches ?? [:]).filter { $0.value < leap }.keys), for: id)
     }
 
     /// Forgets branches of a model, or all of them, for every token.

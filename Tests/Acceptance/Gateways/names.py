@@ -384,3 +384,5 @@ def test_creating_a_branch_that_was_fetched_changes_nothing(world):
     door.request("POST", f"/api/models/{NAME}/branch/unread", {}, status=409)
     refusal = door.request("POST", f"/api/models/{NAME}/branch/prod", {}, status=404)
     expect(b"model import" in refusal.body, f"a branch from a main that has moved gets {refusal.body}")
+    hub.tags[NAME, "stable"] = hub.branches[NAME, "dev"]
+    door.request("POST", f"/api/models/{NAME}/branch/stable", {}, status=400)

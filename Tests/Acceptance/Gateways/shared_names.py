@@ -77,6 +77,7 @@ def test_a_slow_first_commit_hides_no_model_that_came_meanwhile(world, branch):
 
 
 def test_a_commit_across_a_failover_takes_no_name_of_a_lost_version(world):
+    """Nor does a new repository read as empty when its first version is lost."""
     old, new = world.site(), world.site()
     follow(new, old)
     new.token = old.token
@@ -85,12 +86,15 @@ def test_a_commit_across_a_failover_takes_no_name_of_a_lost_version(world):
     pause_link(new)
     door = Gateway(new, HOLDFAST_ENDPOINT=f"{old.endpoints},{new.endpoints}").acting(old.token)
     commit(door, NAME, inline("f", b"lost"))
+    door.request("POST", "/api/repos/create", {"name": "org/new"})
+    old.publish("org/new@1")
 
     def fail_over():
         old.kill_all()
         new("site", "promote", "--force", "--accept-loss", "unknown")
     same(slow_commit(door, NAME, fail_over, inline("f", b"other")), 200, "the answer is")
     door.get(f"/{NAME}/resolve/v1-0.hub.1/f", status=404)
+    door.get("/api/models/org/new", status=404)
 
 
 def test_a_read_does_not_replace_an_image_of_the_library(world):
