@@ -73,7 +73,7 @@ final class Catalog: Sendable {
         {
             return found
         }
-        guard !Self.isCommit(revision) else { return nil }
+        guard !Self.isCommit(revision.lowercased()) else { return nil }
         var found = try await version(of: name, revision, as: caller)
         if found == nil, revision == Resolver.main { found = try await version(of: name, nil, as: caller) }
         guard let found, found.name == name, found.fetchedCommit == nil else { return nil }

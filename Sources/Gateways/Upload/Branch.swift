@@ -28,7 +28,7 @@ struct Branch: Sendable {
     /// Throws if no alias can have this name.
     init(_ revision: String, of author: Author, in catalog: Catalog) throws {
         name = revision == "HEAD" ? Self.main : String(revision.trimmingPrefix(Resolver.branchPrefix))
-        guard Names.isWord(name), name != "latest", UInt64(name) == nil, !Catalog.isCommit(name) else {
+        guard Names.isWord(name), name != "latest", UInt64(name) == nil, !Catalog.isCommit(name.lowercased()) else {
             throw Refusal(
                 .badRequest,
                 "That cannot be the name of a branch. Use up to 64 letters, digits, '.', '_' and '-', but no number, "

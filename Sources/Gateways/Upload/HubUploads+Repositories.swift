@@ -94,8 +94,9 @@ extension HubUploads {
             if try await upstreamHas(branch, look) { throw exists }
         }
         let from = Resolver.word(of: start ?? Branch.main)
-        let hasNoCommit = await newRepositories.has(from, of: author.id)
-        var beginsEmpty = isEmpty && hasNoCommit || from == Self.emptyCommit
+        let empty = try await newBranches(of: author.name, in: catalog, for: visit, as: author.store)
+        guard !empty.contains(branch.name) else { throw exists }
+        var beginsEmpty = isEmpty && empty.contains(from) || from == Self.emptyCommit
         if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
             beginsEmpty = true
         }
@@ -167,7 +168,7 @@ extension HubUploads {
         try await author.requireNotFetched()
         let versions = try await versions(of: author, visit)
         let source = try await version(at: revision, of: author)
-        guard Names.isWord(asked.tag), !Catalog.isCommit(asked.tag),
+        guard Names.isWord(asked.tag), !Catalog.isCommit(asked.tag.lowercased()),
             ![Branch.main, "latest"].contains(Resolver.word(of: asked.tag))
         else {
             throw Refusal(

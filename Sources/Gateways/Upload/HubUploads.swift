@@ -107,6 +107,10 @@ struct HubUploads: Sendable {
         return try await visit.inTime {
             // A commit keeps the files that it does not name, so it must be able to read them.
             try await author.require("push", "pull")
+            if revision == "HEAD", try await catalog.version(of: author.name, revision, as: author.store) != nil {
+                throw Refusal(
+                    .badRequest, "\(author.name) has an alias or a version HEAD. Name main or refs/heads/HEAD.")
+            }
             let head = try await branch.head()
             try await author.requireNotFetched(head: head.version)
             if head.version == nil, !branch.isMain,

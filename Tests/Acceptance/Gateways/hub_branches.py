@@ -359,6 +359,7 @@ def test_a_branch_without_a_commit_is_listed_and_empty(world):
     door.request("POST", "/api/repos/create", {"name": "m", "organization": "org"})
     door.request("POST", "/api/models/org/m/branch/dev", {})
     commit(door, "org/m", inline("a", b"1"))
+    door.request("POST", "/api/models/org/m/branch/dev", {}, status=409)
     same([each["name"] for each in door.get("/api/models/org/m/refs").json["branches"]], ["main", "dev"], "the refs")
     same(door.get("/api/models/org/m/revision/dev").json["siblings"], [], "the files of the branch are")
 

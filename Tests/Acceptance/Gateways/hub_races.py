@@ -132,3 +132,13 @@ def test_a_branch_that_was_deleted_elsewhere_is_not_empty_again(world):
         site("model", "alias", "set", "org/m", branch, 1)
         site("model", "alias", "delete", "org/m", branch)
         door.get(f"{API}/revision/{branch}", status=404)
+
+
+def test_no_alias_takes_over_a_pin_in_capitals_or_a_commit_to_head(world):
+    door = two_versions(site := world.site())
+    pin = door.get(API).json["sha"].upper()
+    door.request("POST", f"{API}/tag/v1", {"tag": pin}, status=400)
+    for alias in (pin, "HEAD"):
+        site("model", "alias", "set", "org/m", alias, "v1")
+    same(door.get(f"/org/m/resolve/{pin}/f").body, b"v2", "the pin has")
+    commit(door, "org/m", inline("f", b"new"), branch="HEAD", status=400)
