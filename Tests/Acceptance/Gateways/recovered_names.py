@@ -265,3 +265,15 @@ def test_a_standby_answers_a_reader_who_has_made_an_empty_repository(world):
     await_standby(primary, standby)
     primary.kill_all()
     same([each["name"] for each in door.request("GET", "/api/models/team/m/refs").json["tags"]], ["1"], "the tags are")
+
+
+def test_an_extraction_does_not_skip_a_revert(world):
+    """An earlier version has its files. A second extract finds the first one."""
+    site, good = world.site(), {"f": b"good"}
+    for number, files in enumerate((good, {"f": b"bad"}, good), 1):
+        site.publish(f"team/m@{number}", content=files)
+    site.adopt(world.folder())
+    site.back_up()
+    site("model", "delete", "team/m@3", "--now")
+    same([site.json("backup", "extract", "--model", "team/m")["added"] for _ in range(2)], [1, 0], "the extracts add")
+    same(site.pull("team/m"), good, "latest has")

@@ -77,10 +77,16 @@ extension Store {
             var result = ExtractResult(backup: id, source: version.label, aliases: version.aliases)
             result.warning = restoration.plan.warning(extracting: version, as: model)
             let present = try await versions(of: target.name)
-            // A tag does not stand in for the commit with its content, nor the other way round.
-            let same = present.last {
-                $0.root == version.root.hex && (renamed?.version ?? $0.version) == $0.version
-                    && ($0.resolvable.ref == ref || $0.isFetched || $0.version == target.version)
+            let taken = renamed == nil ? try await self.version(version.version, of: target.name) : nil
+            let same = present.last { other in
+                guard other.root == version.root.hex else { return false }
+                if other.version == target.version { return true }
+                // A tag does not stand in for the commit with its content, nor the other way round.
+                guard renamed?.version == nil, other.resolvable.ref == ref || other.isFetched else { return false }
+                if renamed != nil || other.resolvable.tag != nil { return true }
+                if other.isFetched || version.fetched != nil { return other.fetchedCommit == version.fetched?.commit }
+                // A revert has the files of an earlier version. If that stood in, the version between them stayed `latest`.
+                return taken.map { !$0.isDeleted || $0.revision < other.revision } == true
             }
             // A tag that has moved stays where it is.
             let named =
