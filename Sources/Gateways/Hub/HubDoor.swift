@@ -177,6 +177,8 @@ struct HubDoor: Sendable {
             // `main` may have been an alias of another branch's commit.
             let events = try await catalog.log(of: history.name, as: caller)
             let begun = history.versions.filter { !$0.resolvable.hasParent }.map(\.revision).max() ?? 0
+            // A standby may not have heard of a commit to `main`, and a failover or a restore may have lost it.
+            guard history.isCurrent, history.home.leap ?? 0 <= begun else { return nil }
             return events.contains { $0.alias == Resolver.main && $0.revision > begun } ? nil : .empty
         case .upstream, .nothing: break
         }

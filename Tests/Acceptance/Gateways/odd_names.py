@@ -277,3 +277,17 @@ def test_erasing_a_commit_spares_the_files_of_a_partial_one_that_can_be_undelete
     site("model", "delete", f"{NAME}@{whole}", "--now")
     site("model", "undelete", NAME)
     same(load(node_door(site), NAME, "dev", files), files, "the branch has")
+
+
+def test_an_undelete_brings_no_listing_of_an_earlier_deletion(world):
+    """That one would make the rejected commit latest."""
+    hub, site, good = FakeHub(world), world.site(), model("good")
+    hub.commit(NAME, good)
+    imports(site, hub, NAME)
+    bad = f"{NAME}@{hub.commit(NAME, model('bad'))}"
+    imports(site, hub, NAME, "--include", "config.json")
+    site("model", "delete", bad)
+    imports(site, hub, bad)
+    for verb in ("delete", "undelete"):
+        site("model", verb, bad)
+    same(site.pull(NAME), good, "latest is")

@@ -180,12 +180,14 @@ extension Store {
         }
         let versions = models.map(\.version)
         let cost = try await cost(of: name, versions, isNow: now)
-        // What `main` and `latest` name goes in the last step, so that they never name another version meanwhile.
+        // What `main` and `latest` name goes after the other versions, so that they never name one of those meanwhile.
         let latest = models.latest?.version
         let heads = Set(models.filter { $0.aliases.contains(Resolver.main) || $0.version == latest }.map(\.version))
-        let steps =
+        let listings: [String] = models.filter { $0.fetched?.revision != nil }.map(\.version)
+        let late = heads.union(listings)
+        let steps: [[String]] =
             versions.count > Limits.deletionVersionsMax
-            ? [versions.filter { !heads.contains($0) }, versions.filter(heads.contains)] : [versions]
+            ? [versions.filter { !late.contains($0) }, versions.filter(heads.contains), listings] : [versions]
         var changed: [ModelVersion] = []
         for step in steps { changed += try await change(step, of: name, to: now ? .freed : .deleted, force: force) }
         return ModelDeletion(
@@ -230,16 +232,14 @@ extension [ModelVersion] {
     fileprivate func parts(deletedWith word: String) -> [String] {
         guard let whole = first(where: { $0.version == word && $0.isFetched && $0.isDeleted }) else { return [] }
         let deleted = filter { $0.isDeleted && $0.fetchedCommit == whole.fetchedCommit && $0.version != word }
-        func gap(_ one: ModelVersion, _ other: ModelVersion) -> UInt64 {
-            let (first, second) = (one.freedAfterMilliseconds ?? 0, other.freedAfterMilliseconds ?? 0)
-            return Swift.max(first, second) - Swift.min(first, second)
+        let times: [UInt64] = deleted.filter(\.isFetched).compactMap(\.freedAfterMilliseconds)
+        let first: UInt64 = whole.freedAfterMilliseconds ?? 0
+        let next: UInt64 = times.filter { $0 > first }.min() ?? .max
+        // A deletion of many versions takes several steps, and the listings go last.
+        let span = first..<Swift.min(next, first + 60_000)
+        return deleted.filter {
+            ($0.isFetched || $0.fetched?.revision != nil) && span.contains($0.freedAfterMilliseconds ?? 0)
         }
-        let copies = deleted.filter(\.isFetched)
-        // A deletion of many versions takes several steps. So a listing goes with the copy that is nearest in time.
-        let listings = deleted.filter { listing in
-            listing.fetched?.revision != nil && gap(listing, whole) < 60_000
-                && copies.allSatisfy { gap(listing, whole) <= gap(listing, $0) }
-        }
-        return (copies.filter { gap($0, whole) == 0 } + listings).map(\.version)
+        .map(\.version)
     }
 }
