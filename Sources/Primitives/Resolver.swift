@@ -113,7 +113,8 @@ package enum Resolver {
             let own = listings[fetched.commit] ?? []
             let earlier = own.filter { $0.order < version.order }
             // A deleted listing counts for a commit that is undeleted, but not for one that a read has fetched again.
-            let fetchedAt = earlier.filter { !$0.isDeleted }.map(\.order).min() ?? 0
+            let fetchedAt =
+                earlier.filter { !$0.isDeleted }.map(\.order).min() ?? (version.ref == nil ? 0 : version.order)
             let named = own.filter { $0.fetched?.revision == main && $0.order >= fetchedAt }.map(\.order).max()
             guard named != nil || fetched.rankOnMain != nil || version.ref == nil && earlier.isEmpty else { return nil }
             return (index, (named ?? 0, fetched.rankOnMain ?? fetched.date, version.order))

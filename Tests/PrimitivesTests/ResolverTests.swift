@@ -113,6 +113,14 @@ import Testing
         #expect(commits("222222222222222", "eeeeeee", "4444444") == ["22", "ee", "44"])
     }
 
+    @Test func `a deleted listing does not count for a pin that comes back from a backup`() {
+        var model = Model()
+        model.fetch("1", as: "main")
+        model.fetch("2", as: "main", isDeleted: true)
+        model.all[3].ref = model.all[3].word
+        #expect(model.latest == "11")
+    }
+
     @Test func `a prefix tells a branch from a tag of a pushed model`() {
         var model = Model()
         model.add("v1")

@@ -172,7 +172,8 @@ extension ModelDeletion {
         // A fetched commit brings its own listings back. The model's name would also undo earlier deletions.
         let commit = String((versions.first ?? "").prefix(40))
         let own =
-            Hex.isDigits(commit, count: 40) ? [FetchedVersion.filePrefix, FetchedVersion.listingPrefix + commit] : []
+            Hex.isDigits(commit, count: 40)
+            ? [commit, FetchedVersion.filePrefix, FetchedVersion.listingPrefix + commit] : []
         let isOne = versions.dropFirst().allSatisfy { word in own.contains { word.hasPrefix($0) } }
         let target = isOne && !versions.isEmpty ? "\(name)@\(versions[0])" : name
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)

@@ -277,3 +277,10 @@ def test_an_extraction_does_not_skip_a_revert(world):
     site("model", "delete", "team/m@3", "--now")
     same([site.json("backup", "extract", "--model", "team/m")["added"] for _ in range(2)], [1, 0], "the extracts add")
     same(site.pull("team/m"), good, "latest has")
+    site("model", "delete", "team/m", "--now")
+    for name, options in (("team/m", []), ("team/new", ["--as", "team/new"])):
+        for number, says in ((1, ""), (2, "The latest version is now"), (3, "The latest version is now")):
+            site("backup", "extract", "--model", f"team/m@{number}", *options, says=says)
+        same(site.pull(name), good, f"after all three, {name} has")
+    site.publish("team/m")
+    site("backup", "extract", "--model", "team/m", says="is not the latest version")

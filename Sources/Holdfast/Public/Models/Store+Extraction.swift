@@ -77,17 +77,7 @@ extension Store {
             var result = ExtractResult(backup: id, source: version.label, aliases: version.aliases)
             result.warning = restoration.plan.warning(extracting: version, as: model)
             let present = try await versions(of: target.name)
-            let taken = renamed == nil ? try await self.version(version.version, of: target.name) : nil
-            let same = present.last { other in
-                guard other.root == version.root.hex else { return false }
-                if other.version == target.version { return true }
-                // A tag does not stand in for the commit with its content, nor the other way round.
-                guard renamed?.version == nil, other.resolvable.ref == ref || other.isFetched else { return false }
-                if renamed != nil || other.resolvable.tag != nil { return true }
-                if other.isFetched || version.fetched != nil { return other.fetchedCommit == version.fetched?.commit }
-                // A revert has the files of an earlier version. If that stood in, the version between them stayed `latest`.
-                return taken.map { !$0.isDeleted || $0.revision < other.revision } == true
-            }
+            let same = try await standIn(for: version, of: contents, among: present, renamed: renamed)
             // A tag that has moved stays where it is.
             let named =
                 present.last { (target.version ?? $0.version) == $0.version }
@@ -105,11 +95,54 @@ extension Store {
             (result.target, result.added, result.unchanged) = (target.name, same == nil ? 1 : 0, same == nil ? 0 : 1)
             if options.isDryRun { return result }
             let chunks = try await restoration.reader.chunks(in: list)
-            result.target = try await publish(
-                version, chunks, as: target, mayRenumber: renamed?.version == nil, restoration
-            ).reference.description
+            let before = try await self.version(AliasTable.latest, of: target.name)
+            let made = try await publish(version, chunks, as: target, mayRenumber: renamed?.version == nil, restoration)
+            result.target = made.reference.description
+            let wantsLatest = (model.version ?? AliasTable.latest) == AliasTable.latest && renamed?.version == nil
+            if let text = await warning(extracting: made, asLatest: wantsLatest, after: before) {
+                result.warning = result.warning.map { "\($0) \(text)" } ?? text
+            }
             return result
         }
+    }
+
+    /// The version of the cluster that makes a new one needless: the same one, or what an earlier extract has made of it.
+    private func standIn(
+        for version: BackupContents.Version, of contents: BackupContents, among present: [ModelVersion],
+        renamed: ModelReference?
+    ) async throws(HoldfastError) -> ModelVersion? {
+        let (root, ref) = (version.root.hex, version.notes.labels[Resolver.refLabel])
+        let taken = renamed == nil ? try await self.version(version.version, of: version.name) : nil
+        // A revert has the files of an earlier version. If that stood in, the version between them would stay `latest`.
+        let earlier = Set(
+            contents.versions.filter { $0.name == version.name && $0.upload < version.upload }.map(\.root.hex))
+        let overtaken = present.filter { $0.resolvable.ref == ref && $0.root != root && earlier.contains($0.root) }
+        let floor: Revision = earlier.contains(root) ? overtaken.map(\.revision).max() ?? 0 : 0
+        return present.last { other in
+            guard other.root == root else { return false }
+            if other.version == (renamed == nil ? version.version : renamed?.version) { return true }
+            // A tag does not stand in for the commit with its content, nor the other way round.
+            guard renamed?.version == nil, other.resolvable.ref == ref || other.isFetched else { return false }
+            if other.resolvable.tag != nil { return true }
+            if renamed != nil { return other.revision > floor }
+            if other.isFetched || version.fetched != nil { return other.fetchedCommit == version.fetched?.commit }
+            return other.revision > floor && taken.map { !$0.isDeleted || $0.revision < other.revision } == true
+        }
+    }
+
+    /// Says so if an extract has given `latest` other files, or if it was meant to and has not.
+    private func warning(extracting made: ModelVersion, asLatest: Bool, after before: ModelVersion?) async -> String? {
+        let latest: ModelVersion?
+        do throws(HoldfastError) {
+            latest = try await version(AliasTable.latest, of: made.name)
+        } catch {
+            return "It is not known which version is the latest now. \(error.message)"
+        }
+        if asLatest, latest?.root != made.root {
+            return "\(made.reference) is not the latest version in this cluster, so readers must name it."
+        }
+        guard let before, before.root != made.root, latest?.version == made.version else { return nil }
+        return "The latest version is now \(made.reference), and was \(before.reference)."
     }
 
     private func versions(of name: String) async throws(HoldfastError) -> [ModelVersion] {
