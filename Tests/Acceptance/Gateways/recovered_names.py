@@ -284,3 +284,21 @@ def test_an_extraction_does_not_skip_a_revert(world):
         same(site.pull(name), good, f"after all three, {name} has")
     site.publish("team/m")
     site("backup", "extract", "--model", "team/m", says="is not the latest version")
+
+
+def test_an_extraction_warns_if_hub_clients_get_another_main(world):
+    """One model had an alias main, and the other one has a partly fetched commit."""
+    hub, site = FakeHub(world), world.site()
+    for number in (1, 2):
+        site.publish(f"team/m@{number}", content={"f": b"%d" % number})
+    site("model", "alias", "set", "team/m", "main", 1)
+    hub.commit(NAME, model("old"))
+    imports(site, hub, NAME)
+    site.adopt(world.folder())
+    site.back_up()
+    for name in ("team/m", NAME):
+        site("model", "delete", name, "--force")
+    hub.commit(NAME, model("new"))
+    imports(site, hub, NAME, "--include", "weights.bin")
+    site("backup", "extract", "--model", "team/m", says="Hub clients get team/m@1 as main")
+    site("backup", "extract", "--model", NAME, says="in place of a partly fetched commit")

@@ -39,6 +39,8 @@ public struct ExtractResult: Codable, Sendable {
     public var keys: [String] = []
     /// Says that this may not be what the caller meant, such as a history that was given up. Nil otherwise.
     public var warning: String?
+
+    fileprivate mutating func warn(_ text: String) { warning = warning.map { "\($0) \(text)" } ?? text }
 }
 
 // Taking a part of a backup into a cluster that runs.
@@ -77,6 +79,13 @@ extension Store {
             var result = ExtractResult(backup: id, source: version.label, aliases: version.aliases)
             result.warning = restoration.plan.warning(extracting: version, as: model)
             let present = try await versions(of: target.name)
+            if let main = contents.version(ModelReference(name: version.name, version: Resolver.main)),
+                main.root != version.root,
+                !present.contains(where: { ($0.aliases + [$0.version]).contains(Resolver.main) })
+            {
+                result.warn(
+                    "In this backup, Hub clients get \(main.label) as main. Extract that, and set the alias main.")
+            }
             let same = try await standIn(for: version, of: contents, among: present, renamed: renamed)
             // A tag that has moved stays where it is.
             let named =
@@ -96,11 +105,14 @@ extension Store {
             if options.isDryRun { return result }
             let chunks = try await restoration.reader.chunks(in: list)
             let before = try await self.version(AliasTable.latest, of: target.name)
+            // Hub clients read a model that was fetched in part, although it has no latest version.
+            let wasPartial = try await before == nil ? home(of: target.name).fetched != nil : false
             let made = try await publish(version, chunks, as: target, mayRenumber: renamed?.version == nil, restoration)
             result.target = made.reference.description
             let wantsLatest = (model.version ?? AliasTable.latest) == AliasTable.latest && renamed?.version == nil
-            if let text = await warning(extracting: made, asLatest: wantsLatest, after: before) {
-                result.warning = result.warning.map { "\($0) \(text)" } ?? text
+            if let text = await warning(extracting: made, asLatest: wantsLatest, after: before, wasPartial: wasPartial)
+            {
+                result.warn(text)
             }
             return result
         }
@@ -131,7 +143,9 @@ extension Store {
     }
 
     /// Says so if an extract has given `latest` other files, or if it was meant to and has not.
-    private func warning(extracting made: ModelVersion, asLatest: Bool, after before: ModelVersion?) async -> String? {
+    private func warning(extracting made: ModelVersion, asLatest: Bool, after before: ModelVersion?, wasPartial: Bool)
+        async -> String?
+    {
         let latest: ModelVersion?
         do throws(HoldfastError) {
             latest = try await version(AliasTable.latest, of: made.name)
@@ -140,6 +154,10 @@ extension Store {
         }
         if asLatest, latest?.root != made.root {
             return "\(made.reference) is not the latest version in this cluster, so readers must name it."
+        }
+        if wasPartial, latest?.version == made.version {
+            return
+                "The latest version is now \(made.reference). Hub clients may get it in place of a partly fetched commit."
         }
         guard let before, before.root != made.root, latest?.version == made.version else { return nil }
         return "The latest version is now \(made.reference), and was \(before.reference)."
