@@ -90,6 +90,7 @@ struct ModelImport: AsyncParsableCommand {
 
     private func push(_ model: HubCache.Entry, to store: Store) async throws {
         let reference = try target.map(ModelReference.init(parsing:)) ?? ModelReference(name: model.name)
+        if target == nil, Names.isModel(model.name) { try await requireNotFetched(model.name, in: store) }
         var options = PushOptions(
             version: reference.version, message: Upstream.message, labels: ["hf-commit": model.commit])
         (options.include, options.exclude) = (selection.include, selection.exclude)
@@ -115,6 +116,22 @@ struct ModelImport: AsyncParsableCommand {
             result.warnings.append(PushWarning(.missingFiles, text, paths: fuller.paths))
         }
         report(result)
+    }
+
+    /// A cache may have only some files, or a pull request. Its push would replace the fetched model for everybody.
+    private func requireNotFetched(_ name: String, in store: Store) async throws {
+        do throws(HoldfastError) {
+            let home = try await store.home(of: name)
+            guard !home.wasPushed, home.fetched != nil else { return }
+        } catch {
+            // A token may be allowed to push, and not to pull.
+            guard error.code == .permissionDenied else { throw error }
+            return
+        }
+        throw HoldfastError(
+            .invalidArgument,
+            "The cluster fetches it from an upstream, and a push would end that. Import hf://\(name) instead, or "
+                + "replace it on purpose with --as \(name).")
     }
 
     /// Says which version holds the model.

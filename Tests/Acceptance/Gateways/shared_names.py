@@ -10,7 +10,7 @@ from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
 from harness.hub_commits import commit, inline, sha, slow_commit
 from harness.pairs import await_standby, follow, pause_link
-from harness.small_models import gguf
+from harness.small_models import folder, gguf
 
 from .names import NAME, gateway, image, imports, load, means, model
 
@@ -117,3 +117,15 @@ def test_ollama_gets_no_other_file_for_a_deleted_version_and_the_projector_of_it
     door.get(f"/v2/{NAME}/manifests/v1", ollama, status=404)
     same([layer["digest"] for layer in door.get(f"/v2/{NAME}/manifests/Q8_0", ollama).json["layers"]],
          [f"sha256:{sha(files[path])}" for path in ("7b/m-Q8_0.gguf", "7b/mmproj.gguf")], "the layers are")
+
+
+def test_an_import_from_a_cache_replaces_a_fetched_model_only_on_purpose(world):
+    """The cache has only the configuration."""
+    hub, site, files = FakeHub(world), world.site(), model("whole")
+    head = hub.commit(NAME, files)
+    imports(site, hub, NAME)
+    cache = folder(world, {f"models--org--m/snapshots/{head}/config.json": files["config.json"]})
+    site("model", "import", "--all", "--cache", cache, status="failure", says=f"--as {NAME}")
+    same(site.pull(NAME), files, "latest has")
+    site("model", "import", NAME, "--cache", cache, "--as", NAME)
+    same(list(site.pull(NAME)), ["config.json"], "after the advice, latest has")
