@@ -90,7 +90,7 @@ struct ModelImport: AsyncParsableCommand {
 
     private func push(_ model: HubCache.Entry, to store: Store) async throws {
         let reference = try target.map(ModelReference.init(parsing:)) ?? ModelReference(name: model.name)
-        if target == nil, Names.isModel(model.name) { try await requireNotFetched(model.name, in: store) }
+        let before = target == nil && Names.isModel(model.name) ? try await replaced(model.name, in: store) : nil
         var options = PushOptions(
             version: reference.version, message: Upstream.message, labels: ["hf-commit": model.commit])
         (options.include, options.exclude) = (selection.include, selection.exclude)
@@ -115,18 +115,23 @@ struct ModelImport: AsyncParsableCommand {
                 + "that one, add --revision \(fuller.commit)"
             result.warnings.append(PushWarning(.missingFiles, text, paths: fuller.paths))
         }
+        if let before, before.files > result.model.files {
+            let text =
+                "This version has fewer files than \(before.reference). The cache may have only a part of the model."
+            result.warnings.append(PushWarning(.missingFiles, text))
+        }
         report(result)
     }
 
-    /// A cache may have only some files, or a pull request. Its push would replace the fetched model for everybody.
-    private func requireNotFetched(_ name: String, in store: Store) async throws {
+    /// The version that readers of this name get now. Throws for a fetched model, which a push would end for everybody.
+    private func replaced(_ name: String, in store: Store) async throws -> ModelVersion? {
         do throws(HoldfastError) {
             let home = try await store.home(of: name)
-            guard !home.wasPushed, home.fetched != nil else { return }
+            if home.wasPushed || home.fetched == nil { return try await store.resolve(ModelReference(name: name)) }
         } catch {
             // A token may be allowed to push, and not to pull.
-            guard error.code == .permissionDenied else { throw error }
-            return
+            guard error.code == .permissionDenied || error.code == .notFound else { throw error }
+            return nil
         }
         throw HoldfastError(
             .invalidArgument,

@@ -302,3 +302,4 @@ def test_an_extraction_warns_if_hub_clients_get_another_main(world):
     imports(site, hub, NAME, "--include", "weights.bin")
     site("backup", "extract", "--model", "team/m", says="Hub clients get team/m@1 as main")
     site("backup", "extract", "--model", NAME, says="in place of a partly fetched commit")
+    site("backup", "extract", "--model", "team/m", "--as", NAME, "--dry-run", says="no longer follows its upstream")

@@ -129,3 +129,5 @@ def test_an_import_from_a_cache_replaces_a_fetched_model_only_on_purpose(world):
     same(site.pull(NAME), files, "latest has")
     site("model", "import", NAME, "--cache", cache, "--as", NAME)
     same(list(site.pull(NAME)), ["config.json"], "after the advice, latest has")
+    site.publish(NAME, content=files)
+    site("model", "import", "--all", "--cache", cache, says="has fewer files than")

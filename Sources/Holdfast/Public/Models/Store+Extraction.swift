@@ -102,11 +102,15 @@ extension Store {
                     .alreadyExists, "\(named.reference) exists with other content. Choose another name with --as.")
             }
             (result.target, result.added, result.unchanged) = (target.name, same == nil ? 1 : 0, same == nil ? 0 : 1)
+            let home = try await home(of: target.name)
+            if !home.wasPushed, home.fetched != nil, version.fetched == nil || target.name != version.name {
+                result.warn("This counts as a push, so \(target.name) no longer follows its upstream.")
+            }
             if options.isDryRun { return result }
             let chunks = try await restoration.reader.chunks(in: list)
             let before = try await self.version(AliasTable.latest, of: target.name)
             // Hub clients read a model that was fetched in part, although it has no latest version.
-            let wasPartial = try await before == nil ? home(of: target.name).fetched != nil : false
+            let wasPartial = before == nil && home.fetched != nil
             let made = try await publish(version, chunks, as: target, mayRenumber: renamed?.version == nil, restoration)
             result.target = made.reference.description
             let wantsLatest = (model.version ?? AliasTable.latest) == AliasTable.latest && renamed?.version == nil
