@@ -168,12 +168,12 @@ struct OCIDoor: Sendable {
             named == nil && isOllama
             ? try await visit.inTime { try await catalog.version(of: name, nil, as: caller) } : named
         guard let version else { return nil }
-        if named == nil, Names.isWord(tag) {
-            // The name of a deleted version does not turn into a quantisation.
-            let deleted = try await visit.inTime {
-                try await catalog.read(as: caller) { try await $0.version(tag, of: version.name, consistency: $1) }
+        if named == nil {
+            // The name of a version or an alias does not turn into a quantisation by a deletion, or in another letter case.
+            let events = try await visit.inTime { try await catalog.log(of: version.name, as: caller) }
+            guard !events.contains(where: { ($0.alias ?? $0.version)?.lowercased() == tag.lowercased() }) else {
+                return nil
             }
-            guard deleted == nil else { return nil }
         }
         let model = try await visit.inTime { try await catalog.open(version, as: caller) }
         guard isOllama else { return (try await images.image(of: model, as: caller).manifest, model) }

@@ -60,7 +60,9 @@ struct OllamaFiles: Sendable {
 
     /// The words of a file's name, in small letters and without `gguf`.
     private static func words(of path: String) -> [Substring] {
-        let name = path.lowercased().split(separator: "/").last ?? ""
+        var name = String(path.lowercased().split(separator: "/").last ?? "").replacing("mmproj_", with: "mmproj-")
+        // Only before these does `_` begin a word. Elsewhere it may be a part of a quantisation.
+        for start in ["q", "iq", "f16", "bf16", "f32", "mmproj"] { name.replace("_" + start, with: "-" + start) }
         return name.split { $0 == "-" || $0 == "." }.filter { $0 != "gguf" }
     }
 }

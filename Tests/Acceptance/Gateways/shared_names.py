@@ -108,15 +108,17 @@ def test_a_read_does_not_replace_an_image_of_the_library(world):
 
 def test_ollama_gets_no_other_file_for_a_deleted_version_and_the_projector_of_its_weights(world):
     site, ollama = world.site(), {"User-Agent": "ollama/0.9"}
-    files = {"2b/m-v1.gguf": gguf(), "2b/mmproj.gguf": gguf(64), "7b/m-Q8_0.gguf": gguf(96),
-             "7b/mmproj.gguf": gguf(128)}
+    files = {"2b/m-v1.gguf": gguf(), "2b/mmproj.gguf": gguf(64), "7b/m_Q8_0.gguf": gguf(96),
+             "7b/mmproj_f16.gguf": gguf(128)}
     for version in ("v1", "v2"):
         site.publish(f"{NAME}@{version}", content=files)
     site("model", "delete", f"{NAME}@v1")
     door = node_door(site)
     door.get(f"/v2/{NAME}/manifests/v1", ollama, status=404)
     same([layer["digest"] for layer in door.get(f"/v2/{NAME}/manifests/Q8_0", ollama).json["layers"]],
-         [f"sha256:{sha(files[path])}" for path in ("7b/m-Q8_0.gguf", "7b/mmproj.gguf")], "the layers are")
+         [f"sha256:{sha(files[path])}" for path in ("7b/m_Q8_0.gguf", "7b/mmproj_f16.gguf")], "the layers are")
+    site("model", "alias", "set", NAME, "Q8_0", "v2")
+    door.get(f"/v2/{NAME}/manifests/q8_0", ollama, status=404)
 
 
 def test_an_import_from_a_cache_replaces_a_fetched_model_only_on_purpose(world):
