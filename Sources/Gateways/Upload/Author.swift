@@ -58,10 +58,11 @@ struct Author: Sendable {
     func requireNotFetched(head: ModelVersion? = nil) async throws {
         guard home?.wasPushed == false && home?.fetched != nil || head?.isFetched == true else { return }
         let user = try await store.ownToken()?.name ?? "USER"
+        let own = "\(user)/\(name.split(separator: "/").last ?? "")"
         throw Refusal(
             .badRequest,
             "\(name) was fetched from an upstream hub, so an upload cannot change it. Upload to a name of your own, "
-                + "such as \(user)/\(name.split(separator: "/").last ?? "").")
+                + "such as \(own)\(own.lowercased() == name.lowercased() ? "-tuned" : "").")
     }
 
     /// Asks the cluster for rights before the work begins. The cluster checks them again at each step.

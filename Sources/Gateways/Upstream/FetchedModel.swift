@@ -244,7 +244,12 @@ struct FetchedModel: Sendable {
                 sources.append(FileSource(path: file.path, content: []))
             }
         }
-        let word = try await find(listing.commit).name
+        let (kept, word) = try await find(listing.commit)
+        // S3 and the command line take the exact name first, so this version would hide the pushed model.
+        if kept == nil, case let home = try await store.home(of: name), home.wasPushed, home.pushed != [name] {
+            throw HoldfastError(
+                .preconditionFailed, "Somebody has pushed \(name) in another letter case, so it is not fetched.")
+        }
         guard try await self.listing(of: listing.commit) != nil else {
             throw HoldfastError(.preconditionFailed, "Somebody has deleted \(name)@\(listing.commit) during its fetch.")
         }

@@ -7,7 +7,7 @@ import pytest
 from harness.checks import same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
-from harness.fake_hub import FakeHub
+from harness.fake_hub import GO_ON, FakeHub
 from harness.hub_commits import commit, inline, sha, slow_commit
 from harness.pairs import await_standby, follow, pause_link
 from harness.small_models import folder, gguf
@@ -133,3 +133,15 @@ def test_an_import_from_a_cache_replaces_a_fetched_model_only_on_purpose(world):
     same(list(site.pull(NAME)), ["config.json"], "after the advice, latest has")
     site.publish(NAME, content=files)
     site("model", "import", "--all", "--cache", cache, says="has fewer files than")
+
+
+def test_a_running_fetch_does_not_hide_a_push_in_another_letter_case(world):
+    hub, site, ours = FakeHub(world), world.site(), model("ours")
+    hub.commit(NAME, model("stranger"))
+
+    def push_first(request, content):
+        site.publish("Org/M@1", content=ours)
+        return GO_ON
+    hub.faults["weights.bin"] = push_first
+    imports(site, hub, NAME, status="failure", says="in another letter case")
+    same(site.pull(NAME), ours, "the name has")
