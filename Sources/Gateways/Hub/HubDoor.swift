@@ -46,6 +46,7 @@ struct HubDoor: Sendable {
         try visit.allow([.GET, .HEAD])
         let snapshot = try await snapshot(of: address.name, at: address.revision, visit, as: caller)
         guard let file = snapshot.files.file(at: address.path) else { throw Self.lacks("file", address, snapshot) }
+        if snapshot.version != nil { try pullThrough.requireSettled(file, range: visit.headers.first(name: "Range")) }
         let isDoubted = try await pullThrough.doubts.check(
             file, of: snapshot, range: visit.headers.first(name: "Range"))
         var headers: HTTPHeaders = ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""]

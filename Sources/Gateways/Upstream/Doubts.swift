@@ -60,7 +60,7 @@ final class Doubts: Sendable {
         else { return false }
         // A client that downloads in fixed pieces asks for the whole piece again.
         let isRest = doubt.given.ranges.contains {
-            $0.lowerBound < range.lowerBound && header.hasSuffix("-\($0.upperBound - 1)")
+            $0.lowerBound < range.lowerBound && $0.upperBound == range.upperBound
         }
         guard isRest || header.hasSuffix("-") else { return false }
         // If somebody else has fetched the file since, nobody checks the part file.

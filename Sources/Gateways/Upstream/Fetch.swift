@@ -27,7 +27,7 @@ final class Fetch: Sendable {
         var outcome: Result<Void, any Error>?
     }
 
-    private let source: UpstreamFile
+    let source: UpstreamFile
     private let doubts: Doubts
     private let state = Watched(State())
 

@@ -93,6 +93,18 @@ final class PullThrough: Sendable {
 
     // MARK: Files
 
+    /// Throws for a client that may resume with unchecked bytes of a running fetch, at a version that is no listing.
+    /// `Doubts` hears of those bytes when the fetch ends, so ask it after this.
+    func requireSettled(_ file: HubSnapshot.File, range header: String?) throws {
+        let running = state.withLock { $0.fetches.values.filter { $0.source.file.etag == file.etag } }
+        guard !running.isEmpty, let header, let range = try WebResponse.range(header, of: file.bytes),
+            range.upperBound == file.bytes, running.contains(where: { $0.hasGivenBytes(before: range.lowerBound) })
+        else { return }
+        throw Refusal(
+            .serviceUnavailable, "An earlier download of '\(file.path)' is still being checked. Resume it later.",
+            headers: ["Retry-After": "5"])
+    }
+
     /// If the cluster turns out to have lost bytes of the file, this fetches it again and goes on where it was.
     private func open(
         _ file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known, _ history: History,

@@ -230,3 +230,19 @@ def test_a_resumed_download_is_cut_if_an_import_keeps_the_file_before_its_bytes_
         finally:
             is_kept.set()
     door.get(LARGE, {"Range": f"bytes={MIB + len(cut.value.partial)}-"}, 412)
+
+
+def test_a_push_of_the_right_file_does_not_let_a_client_resume_with_unchecked_bytes(world):
+    (hub, content), site, goes_on = upstream(world, 2 * MIB), world.site(), event(world)
+
+    def stalls(request, content):
+        request.send_file(bytes(len(content)), until=MIB)
+        goes_on.wait()
+
+    hub.faults["large.bin"] = stalls
+    door = Gateway(site, "--upstream", hub.url)
+    with door.open("GET", LARGE) as download:
+        download.read(100_000)
+    site.publish(f"{NAME}@1", content={"large.bin": content})
+    door.get(LARGE, {"Range": "bytes=100000-"}, 503)
+    expect(door.get(LARGE).body == content, "a new download is wrong")
