@@ -33,8 +33,12 @@ struct IgnoreRules: Sendable {
             if line.first == UInt8(ascii: "#") { continue }
             let (isNegated, needsFolder) = (line.first == UInt8(ascii: "!"), line.last == .slash)
             line = line.dropFirst(isNegated ? 1 : 0).dropLast(needsFolder ? 1 : 0)
-            var parts = line.split(separator: .slash).map { $0.elementsEqual("**".utf8) ? nil : Self.tokens($0) }
-            guard let last = parts.last else { continue }
+            let slash = Token.byte([UInt8.slash...UInt8.slash], isNegated: false)
+            let pieces = Self.tokens(line.dropFirst(line.first == .slash ? 1 : 0))
+                .split(separator: slash, omittingEmptySubsequences: false)
+            var parts: [[Token]?] = pieces.map { $0.count > 1 && $0.allSatisfy { $0 == .star } ? nil : Array($0) }
+            // No path has an empty part.
+            guard let last = parts.last, !pieces.contains(where: \.isEmpty) else { continue }
             // `a/**` means what is in the folder, and not the folder itself.
             if last == nil { parts.append([.star]) }
             if !line.contains(.slash) { parts.insert(nil, at: 0) }

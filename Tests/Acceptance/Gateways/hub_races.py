@@ -115,10 +115,11 @@ def test_a_retired_main_is_missing_and_the_other_refs_stay(world):
     site("model", "push", "org/m@v1", folder(world, {"f": b"1"}), says="never becomes the latest version")
 
 
-def test_a_gitignore_may_name_a_class_of_characters(world):
-    asked = {"gitIgnore": "[[:digit:]x].bin", "files": [{"path": f"{each}.bin", "size": 1} for each in "1xd"]}
+def test_a_gitignore_with_classes_and_odd_slashes_is_read_as_by_git(world):
+    asked = {"gitIgnore": "[[:digit:]xy].bin\n//*.bin\n![^/1xd].bin",
+             "files": [{"path": f"{each}.bin", "size": 1} for each in "1xdy"]}
     answer = node_door(world.site()).request("POST", f"{API}/preupload/main", asked)
-    same([each["shouldIgnore"] for each in answer.json["files"]], [True, True, False], "the ignored files are")
+    same([each["shouldIgnore"] for each in answer.json["files"]], [True, True, False, False], "the ignored files are")
 
 
 def test_a_branch_that_was_deleted_elsewhere_is_not_empty_again(world):
