@@ -62,7 +62,7 @@ struct OllamaFiles: Sendable {
     private static func words(of path: String) -> [Substring] {
         var name = String(path.lowercased().split(separator: "/").last ?? "").replacing("mmproj_", with: "mmproj-")
         // Only before these does `_` begin a word. Elsewhere it may be a part of a quantisation.
-        for start in ["q", "iq", "f16", "bf16", "f32", "mmproj"] { name.replace("_" + start, with: "-" + start) }
+        for start in ["q", "iq", "mmproj"] { name.replace("_" + start, with: "-" + start) }
         return name.split { $0 == "-" || $0 == "." }.filter { $0 != "gguf" }
     }
 }
