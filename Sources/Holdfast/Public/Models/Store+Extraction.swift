@@ -103,7 +103,9 @@ extension Store {
             }
             (result.target, result.added, result.unchanged) = (target.name, same == nil ? 1 : 0, same == nil ? 0 : 1)
             let home = try await home(of: target.name)
-            if !home.wasPushed, home.fetched != nil, version.fetched == nil || target.name != version.name {
+            if !home.wasPushed, home.fetched != nil,
+                FetchedVersion(name: target.name, version: target.version ?? "", labels: version.notes.labels) == nil
+            {
                 result.warn("This counts as a push, so \(target.name) no longer follows its upstream.")
             }
             if options.isDryRun { return result }
