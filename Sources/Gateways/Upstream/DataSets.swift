@@ -100,6 +100,17 @@ struct DataSets: Sendable {
         let length =
             (head.headers.first(name: "Content-Length") ?? (visit.method == .HEAD ? said("X-Linked-Size") : nil))
             .flatMap { UInt64($0) }
+        if isContent {
+            let encoding = head.headers.first(name: "Content-Encoding")
+            if let encoding { headers.add(name: "Content-Encoding", value: encoding) }
+            // Clients check their file against this size. The storage may have a shorter copy.
+            if let size = said("X-Linked-Size") {
+                headers.add(name: "X-Linked-Size", value: size)
+                guard head.status != .ok || encoding != nil || length == nil || length == UInt64(size) else {
+                    throw upstream.fault("sends '\(address.path)' with another size than it lists")
+                }
+            }
+        }
         if let length, isContent || visit.method == .HEAD {
             return WebResponse(head.status, headers: headers, bytes: length) { write in
                 while let piece = try await answer.next() { try await write(piece) }

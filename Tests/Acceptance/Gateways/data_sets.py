@@ -1,6 +1,7 @@
 """Reads of public data sets pass through a gateway to its upstream."""
 
 import collections
+import gzip
 import hashlib
 import json
 import os
@@ -32,6 +33,8 @@ class DataHub:
 
     def __init__(self, world):
         self.api, self.files, self.seen = Server(self.answer), Server(self.answer), []
+        # A body and headers that take the place of each file's.
+        self.stored = None
         for server in (self.api, self.files):
             server.RequestHandlerClass = AnyMethod
             world.closing.callback(server.stop)
@@ -61,6 +64,8 @@ class DataHub:
                 "Location": f"{self.files.url}{url.path}?signature=secret", "X-Repo-Commit": COMMIT,
                 "X-Linked-Etag": f'"{shown["lfs"]["oid"]}"', "X-Linked-Size": len(content), "X-Xet-Hash": "2" * 64})
         headers = {"ETag": '"of-storage"'} if "lfs" in shown else {"ETag": f'"{shown["oid"]}"', "X-Repo-Commit": COMMIT}
+        if self.stored:
+            return request.reply(200, *self.stored)
         if asked := request.headers["Range"]:
             start, end = map(int, asked[6:].split("-"))
             return request.reply(206, content[start:end + 1],
@@ -116,3 +121,14 @@ def test_data_sets_pass_through_without_tokens_and_are_not_kept(world):
         gateway.acting(site.token).request(method, f"/api/datasets/org/rows/{write}", {}, status=404)
     expect(b"--upstream" in node_door(site).get("/api/datasets/org/rows", status=404).body, "a node names no way")
     same([each.path for each in hub.seen[hub_had:]], [], "the refused requests that went upstream")
+
+
+def test_a_short_or_compressed_copy_of_a_data_file_does_not_pass_for_the_file(world):
+    hub, content = DataHub(world), FILES["data/train.parquet"]
+    door, path = Gateway(world.site(), "--upstream", hub.api.url), "/datasets/org/rows/resolve/main/data/train.parquet"
+    hub.stored = content[:100], {}
+    for method in ("HEAD", "GET"):
+        door.request(method, path, status=502)
+    hub.stored = gzip.compress(content), {"Content-Encoding": "gzip"}
+    headers = door.get(path).headers
+    same([headers["Content-Encoding"], headers["X-Linked-Size"]], ["gzip", str(len(content))], "the headers are")
