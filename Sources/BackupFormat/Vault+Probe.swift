@@ -94,7 +94,7 @@ extension Vault {
         return (deletes, findings)
     }
 
-    /// How many objects a bucket must list and return at once. Each costs three requests.
+    /// The number of objects that test a new bucket. Each costs three requests.
     private static func testObjects() throws(HoldfastError) -> Int {
         guard let (name, text) = S3Environment.process.first("HOLDFAST_S3_TEST_OBJECTS") else { return 200 }
         guard let count = Int(text), (10...1_000).contains(count) else {

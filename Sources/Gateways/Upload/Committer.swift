@@ -182,7 +182,7 @@ struct Committer {
         options.labels[Resolver.authorLabel] = try await author.store.ownToken()?.name
         if isApart { options.labels[Resolver.refLabel] = Resolver.branchPrefix + branch.name }
         if isApart || head.version?.version != head.latest?.version {
-            // No version is called `/`. It marks a branch that begins empty although `main` has a commit.
+            // The parent `/` means that this branch starts empty, but `main` already has a commit.
             options.labels[Resolver.parentLabel] = head.version?.version ?? (head.latest == nil ? "" : "/")
         }
         if head.latest == nil || !isApart && branch.isMain {

@@ -49,7 +49,7 @@ actor NewRepositories {
         return repositories[id]?.branches.updateValue(revision ?? .max, forKey: branch) == nil
     }
 
-    /// Forgets the branches that have named a version since they were made.
+    /// Forgets each branch that has got its first version.
     func note(_ events: [ModelEvent], for id: Author.ID) {
         for event in events where event.alias != nil || [.published, .undeleted].contains(event.kind) {
             let branch = event.alias ?? Branch.main

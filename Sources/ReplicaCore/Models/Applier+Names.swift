@@ -1,7 +1,7 @@
 internal import Primitives
 
 // A gateway chooses a model and a version's name before it sends the bytes. From feature version 5, the publish checks
-// that choice again, so that a name keeps one meaning whatever has happened in between.
+// that choice again, because another write may have taken the name meanwhile.
 extension Applier {
     /// Refuses the first fetched version of a model whose name already means another fetched model.
     ///
