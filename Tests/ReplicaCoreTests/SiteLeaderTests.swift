@@ -70,6 +70,20 @@ import Testing
         #expect(try leader.obstacle.isEmpty && node.pair.sites[1].get("a") == "2")
     }
 
+    @Test func `a standby is not stuck once it has the revisions that it could not apply`() throws {
+        let (node, leader) = try leading(1)
+        defer { node.stop() }
+        _ = try node.pair.sites[0].put("a", "2")
+        node.refusal = { command in
+            if case .apply = command { Refusal(.preconditionFailed, "it has them already") } else { nil }
+        }
+        node.run(.seconds(6))
+        #expect(leader.obstacle == "it has them already")
+        try node.pair.settle()
+        node.run(.seconds(2))
+        #expect(leader.obstacle.isEmpty)
+    }
+
     @Test func `time ends what is kept for a dead standby, however often the leader changes`() throws {
         let (node, _) = try leading(0)
         defer { node.stop() }

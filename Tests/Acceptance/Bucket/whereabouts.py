@@ -97,7 +97,8 @@ def test_a_standby_that_cannot_read_its_bucket_does_not_take_over(world):
 
     home.liar.hook = lambda request: "denied"
     primary("site", "switchover", status=2, says="m@1")
-    same(shows(primary, "unavailableAtOtherSite", ["m@1"])["level"], "warning", "the level is")
+    found = shows(primary, "unavailableAtOtherSite", ["m@1"])
+    same(found["level"], "warning", f"with {found['conditions']}, the level is")
     home.liar.hook = None
     shows(primary, "unavailableAtOtherSite", [])
     place = world.folder()

@@ -70,6 +70,8 @@ package struct OtherSite: Sendable {
         case .prefix, .diverged, .belowFloor:
             link = answer.isPaused || view.record.pace.isPaused ? .paused : .connected
         }
+        // A new leader may have asked for revisions that its own log then brought. No later one need ever come.
+        if report.position == view.report?.position { obstacle = nil }
         // The earlier answers may be those of another copy of this primary.
         if link == .diverged, report.epoch == epoch { recovery = RecoveryPoint() }
         if SiteLink.bounds(answer.answer, at: view.record) {
