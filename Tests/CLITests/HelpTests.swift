@@ -19,6 +19,10 @@ import Testing
         }
     }
 
+    @Test func `every verb states its name, because finding it by reflection slows each start of the program`() {
+        #expect(VerbPath().tree.filter { $0.command.configuration.commandName == nil }.map(\.text) == [])
+    }
+
     @Test func `the first help fits one screen, and names every global option`() throws {
         let help = Help.text(of: VerbPath())
         #expect(help.split(separator: "\n", omittingEmptySubsequences: false).count < 24)

@@ -6,6 +6,7 @@ extension BucketCommand {
     /// `bucket purge`.
     struct Purge: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "purge",
             abstract: "Run garbage collection in the bucket now.",
             discussion: """
                 The command deletes the objects that wait for deletion, and those that other owners left behind. It \
@@ -56,6 +57,7 @@ extension BucketCommand {
     /// `bucket import URL`.
     struct Import: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "import",
             abstract: "Recover versions from a bucket, without the old nodes or backups.",
             discussion: """
                 The command attaches the bucket read-only, and downloads no weights. It skips a deleted version unless \

@@ -77,6 +77,7 @@ struct BucketCommand: AsyncParsableCommand {
     /// `bucket status`.
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "status",
             abstract: "Show the bucket's size, its backlog, and the state of the caches.",
             discussion: "Example:\n  holdfast bucket status")
 
@@ -102,6 +103,7 @@ struct BucketCommand: AsyncParsableCommand {
     /// `bucket check`.
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "check",
             abstract: "Scan for bad objects, and erase what 'delete --now' has freed.",
             discussion: """
                 The leader also scans the bucket every week, but erases nothing early. The exit status is 1 if an \
@@ -141,6 +143,7 @@ struct BucketCommand: AsyncParsableCommand {
     /// `bucket leave`.
     struct Leave: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "leave",
             abstract: "Bring all models back to every disk, and stop using the bucket.",
             discussion: """
                 The command refuses if the models do not fit on a node's disk. If you interrupt it, the nodes \
@@ -211,6 +214,7 @@ struct BucketCommand: AsyncParsableCommand {
     /// `bucket take-over`.
     struct TakeOver: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "take-over",
             abstract: "Let a restored, recovered or copied cluster write to its bucket.",
             discussion: """
                 The command deletes nothing. If the former owner still runs, that cluster only reads the bucket from \

@@ -12,6 +12,7 @@ struct AutomationCommand: AsyncParsableCommand {
     /// `automation status`.
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "status",
             abstract: "Show whether automation is paused, and the spares.",
             discussion: "Example:\n  holdfast automation status")
 
@@ -24,6 +25,7 @@ struct AutomationCommand: AsyncParsableCommand {
     /// `automation pause`.
     struct Pause: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "pause",
             abstract: "Stop what the cluster does by itself, until you resume it.",
             discussion: """
                 \(AutomationCommand.effects) Each of two sites has its own pause.
@@ -45,6 +47,7 @@ struct AutomationCommand: AsyncParsableCommand {
     /// `automation resume`.
     struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "resume",
             abstract: "Let the cluster act by itself again.",
             discussion: """
                 If a voter has been down long enough, a spare replaces it at once.

@@ -19,6 +19,7 @@ struct NodeOrphansCommand: ParsableCommand {
     /// `cluster orphans list NODE`.
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List the writes that only this node has.",
             discussion: """
                 Each line has the revision, the kind of change and the name. --json adds the values.
@@ -46,6 +47,7 @@ struct NodeOrphansCommand: ParsableCommand {
     /// `cluster orphans export NODE FILE`.
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "export",
             abstract: "Save the writes to a file, and release the node.",
             discussion: """
                 The file has one JSON object a line. It names models, but does not contain their files. At its next \
@@ -85,6 +87,7 @@ struct NodeOrphansCommand: ParsableCommand {
     /// `cluster orphans drop NODE`.
     struct Drop: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "drop",
             abstract: "Discard the writes, and release the node.",
             discussion: """
                 At its next start, the node replaces its data with that of the others. If it never comes back, you \

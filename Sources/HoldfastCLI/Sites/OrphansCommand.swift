@@ -19,6 +19,7 @@ struct OrphansCommand: ParsableCommand {
     /// `site orphans list`.
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List the writes that the primary never got.",
             discussion: """
                 Each line has the group, the revision, the kind of change and the name. A group is what a rejoin \
@@ -48,6 +49,7 @@ struct OrphansCommand: ParsableCommand {
     /// `site orphans export FILE`.
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "export",
             abstract: "Save the orphans to a file, one JSON object a line.",
             discussion: """
                 The file names models, but does not contain their files. Only a replay or a snapshot saves those.
@@ -76,6 +78,7 @@ struct OrphansCommand: ParsableCommand {
     /// `site orphans drop --through N`.
     struct Drop: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "drop",
             abstract: "Delete orphans permanently.",
             discussion: "Example:\n  holdfast site orphans drop --through 4711")
 

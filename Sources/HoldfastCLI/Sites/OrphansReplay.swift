@@ -5,6 +5,7 @@ extension OrphansCommand {
     /// `site orphans replay --if-unchanged`.
     struct Replay: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "replay",
             abstract: "Repeat the lost writes at the primary.",
             discussion: """
                 Each key gets the last value that it had here, or is deleted. The command skips keys that the primary \

@@ -6,6 +6,7 @@ extension SiteCommand {
     /// `site verify`.
     struct Verify: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "verify",
             abstract:
                 "Check that both sites have the same data.",
             discussion: """
@@ -49,6 +50,7 @@ extension SiteCommand {
     /// `site drill`.
     struct Drill: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "drill",
             abstract: "Test whether this standby could take over.",
             discussion: """
                 The leader of the standby makes a temporary copy of itself. The copy checks its data, loads a model \

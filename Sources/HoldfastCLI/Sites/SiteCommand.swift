@@ -20,6 +20,7 @@ struct SiteCommand: ParsableCommand {
     /// `site enroll`.
     struct Enroll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "enroll",
             abstract: "Make a token for a new standby.",
             discussion: """
                 Run this at the primary. One other cluster can use the token, once, within an hour.
@@ -48,6 +49,7 @@ struct SiteCommand: ParsableCommand {
     /// `site follow`.
     struct Follow: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "follow",
             abstract: "Make this empty cluster the standby of another.",
             discussion: """
                 The standby copies everything from the primary, and then follows every write. The tokens and roles of \
@@ -76,6 +78,7 @@ struct SiteCommand: ParsableCommand {
     /// `site status`.
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "status",
             abstract: "Show this site's role, and what the standby lacks.",
             discussion: """
                 The recovery point (RPO) says how many seconds of writes you could lose if the primary failed. The \
@@ -123,6 +126,7 @@ struct SiteCommand: ParsableCommand {
     /// `site switchover`.
     struct Switchover: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "switchover",
             abstract: "Swap the primary and the standby, losing nothing.",
             discussion: """
                 Run this at the primary. Writes wait for a moment, and clients switch to the other site by themselves.
@@ -143,6 +147,7 @@ struct SiteCommand: ParsableCommand {
     /// `site rejoin`.
     struct Rejoin: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "rejoin",
             abstract: "Make an old primary the standby of the new one.",
             discussion: """
                 Run this at the old primary. It undoes the writes that the new primary lacks, and keeps them aside as \

@@ -6,6 +6,7 @@ extension SiteCommand {
     /// `site pause`.
     struct Pause: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "pause",
             abstract: "Pause replication from the primary.",
             discussion: """
                 Run this at the standby. New writes are then only at the primary, and are lost with it. The pause \
@@ -27,6 +28,7 @@ extension SiteCommand {
     /// `site resume`.
     struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "resume",
             abstract: "Resume replication after a pause.",
             discussion: """
                 Example:
@@ -45,6 +47,7 @@ extension SiteCommand {
     /// `site limit`.
     struct Limit: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "limit",
             abstract: "Limit the network link's throughput, or the standby's backlog.",
             discussion: """
                 At the standby, --rate and --at limit how fast models are copied. Together they replace all earlier \

@@ -5,6 +5,7 @@ extension SiteCommand {
     /// `site promote`.
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "promote",
             abstract: "Fail over: make this site the primary when the other is lost.",
             discussion: """
                 Writes that have not reached this site are lost, unless the old primary comes back or its backups \
