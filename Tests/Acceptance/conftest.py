@@ -170,6 +170,8 @@ def new_world(program, work, scratch, find_seed, monkeypatch):
     stand_in.write_text("This file stands in for the program.\n" * 2000)
     monkeypatch.setenv("LD_PRELOAD", str(compiled(STAND_IN, scratch, "-DKEEPS_HOST_NAME")))
     monkeypatch.setenv("HOLDFAST_STAND_IN", str(stand_in))
+    # The leader tests a new bucket, so the nodes need this too. See `World.use_whole_probe`.
+    monkeypatch.setenv("HOLDFAST_S3_TEST_OBJECTS", "10")
     return World(program, work, find_seed)
 
 

@@ -32,8 +32,6 @@ class World(Caller):
         self.commands, self.sites, self.servers, self.liars, self.closing = [], [], [], [], contextlib.ExitStack()
         work.mkdir(parents=True)
         self.environment = os.environ | {"XDG_CONFIG_HOME": str(work / "config"), "TMPDIR": str(work)}
-        # The tests of the probe itself take the default of 200.
-        self.environment["HOLDFAST_S3_TEST_OBJECTS"] = "10"
 
     @property
     def seed(self): return self.find_seed()
@@ -41,6 +39,11 @@ class World(Caller):
     def use_real_program(self):
         """From now on, the backups that a command writes by itself hold the program and not its stand-in."""
         del self.environment["LD_PRELOAD"]
+
+    def use_whole_probe(self):
+        """From now on, new nodes and commands test a bucket with the default of 200 objects."""
+        for variables in (os.environ, self.environment):
+            del variables["HOLDFAST_S3_TEST_OBJECTS"]
 
     def path(self, name): return self.work / f"{name}-{next(self.numbers)}"
 

@@ -144,7 +144,7 @@ def test_credentials_that_expire_halfway_are_replaced_by_init(world):
 
 def test_init_refuses_a_target_that_lies(world):
     """Listings that are old now and then, changed bytes or lost uploads. No repository comes of it."""
-    del world.environment["HOLDFAST_S3_TEST_OBJECTS"]
+    world.use_whole_probe()
     site, liar = world.site(), world.liar()
     for method, fault, says in (("LIST", "stale", "does not list"), ("GET", "flip", "other bytes"), ("PUT", "lose", "does not list")):
         place, numbers = Bucket(liar, None, {}), itertools.count(1)

@@ -12,7 +12,7 @@ CACHE, VERSIONS = 12 * MEGABYTE, 8
 
 def test_three_nodes_store_ten_times_their_cache(world):
     """Nodes and the bucket are killed in the middle of pushes. Every version is then pulled and compared."""
-    del world.environment["HOLDFAST_S3_TEST_OBJECTS"]
+    world.use_whole_probe()
     with Seaweed() as seaweed:
         world.environment |= seaweed.environment
         site = world.site(3, settings=QUICK | {"cacheBytes": CACHE, "scrubMilliseconds": 4000})
