@@ -60,6 +60,15 @@ def call(*words: str | pathlib.Path) -> str:
     return done.stdout
 
 
+@functools.cache
+def base_python() -> str:
+    """The system's Python, if it can stand in for this one. Debian's is up to twice as fast as pyenv's."""
+    system = "/usr/bin/python3"
+    check = f"import ensurepip, sys; sys.exit(sys.version_info[:2] != {sys.version_info[:2]})"
+    fits = shutil.which(system) and subprocess.run([system, "-c", check], capture_output=True).returncode == 0
+    return system if fits else sys.executable
+
+
 def from_conda_forge(place: pathlib.Path, *packages: str) -> None:
     shutil.rmtree(place, ignore_errors=True)
     call("micromamba", "create", "-q", "-y", "--no-pyc", "-r", CACHE / "micromamba", "-p", place,
@@ -88,10 +97,10 @@ def install(name: str, place: pathlib.Path) -> None:
         from_conda_forge(place, *SETS[name])
         return
     if name == "uv":
-        call(sys.executable, "-m", "venv", "--clear", place)
+        call(base_python(), "-m", "venv", "--clear", place)
         call(place / "bin/pip", "install", "--quiet", "--only-binary", ":all:", *SETS[name])
         return
-    call(sys.executable, "-m", "venv", "--clear", "--without-pip", place)
+    call(base_python(), "-m", "venv", "--clear", "--without-pip", place)
     if name in ("hub2", "example-steps"):
         # The Run:ai streamer and the training need PyTorch, and PyPI's own build would bring gigabytes of CUDA.
         try:

@@ -134,7 +134,7 @@ LONG = [
             packages=("curl", "python3-venv")),
     outside("release", "the tarball in a bare Debian and Ubuntu", "sh", "-c",
             'exec Tests/release "$HOLDFAST_BIN"/*.tar.gz', packages=("mmdebstrap", "curl", "systemd")),
-    paired("bucket", "a bucket as the home of chunks", "Bucket", "--seed", "1", workers=4, packages=("age", "zstd")),
+    paired("bucket", "a bucket as the home of chunks", "Bucket", "--seed", "1", workers=5, packages=("age", "zstd")),
     paired("backups", "backups and restores from outside", "Backups", packages=("age", "zstd")),
     paired("everyday", "ordinary folders, text, disks and mishaps", "Everyday", "--seed", "1",
            packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
