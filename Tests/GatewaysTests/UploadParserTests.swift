@@ -81,6 +81,12 @@ import Testing
         #expect(count > 0)
     }
 
+    @Test func `only a slash outside brackets ends a part of a pattern`() throws {
+        var rules = try IgnoreRules(Array("a[/]b\nc[/d]e\n**\\/f\ng\\/h".utf8))
+        let (ignored, kept) = (["cde", "x/f", "x/y/f", "g/h"], ["a/b", "c/e", "x/cde", "f", "x/g/h"])
+        #expect(try (ignored + kept).filter { try rules.ignores($0) } == ignored)
+    }
+
     @Test func `a .gitignore leaves out what git leaves out`() throws {
         let text = Array("# no\r\n*.py[cod] \n/top\nlogs/\n!logs/a\na/**/z\nb/**\n!b/keep\n\\#?\n[!a-c]x\n[".utf8)
         let ignored = ["d/e.pyc", "top", "top/a", "d/logs/a", "logs/a", "a/z", "a/1/2/z", "b/c", "#1", "dx"]

@@ -4,6 +4,8 @@
 struct IgnoreRules: Sendable {
     private enum Token: Equatable {
         case star
+        /// It ends a part of the pattern. A `/` in brackets does not.
+        case slash(isEscaped: Bool)
         /// One byte within these ranges, or outside of them.
         case byte([ClosedRange<UInt8>], isNegated: Bool)
     }
@@ -33,12 +35,9 @@ struct IgnoreRules: Sendable {
             if line.first == UInt8(ascii: "#") { continue }
             let (isNegated, needsFolder) = (line.first == UInt8(ascii: "!"), line.last == .slash)
             line = line.dropFirst(isNegated ? 1 : 0).dropLast(needsFolder ? 1 : 0)
-            let slash = Token.byte([UInt8.slash...UInt8.slash], isNegated: false)
-            let pieces = Self.tokens(line.dropFirst(line.first == .slash ? 1 : 0))
-                .split(separator: slash, omittingEmptySubsequences: false)
-            var parts: [[Token]?] = pieces.map { $0.count > 1 && $0.allSatisfy { $0 == .star } ? nil : Array($0) }
+            var parts = Self.parts(of: Self.tokens(line.dropFirst(line.first == .slash ? 1 : 0)))
             // No path has an empty part.
-            guard let last = parts.last, !pieces.contains(where: \.isEmpty) else { continue }
+            guard let last = parts.last, !parts.contains([]) else { continue }
             // `a/**` means what is in the folder, and not the folder itself.
             if last == nil { parts.append([.star]) }
             if !line.contains(.slash) { parts.insert(nil, at: 0) }
@@ -95,6 +94,23 @@ struct IgnoreRules: Sendable {
         }
     }
 
+    /// Cuts a pattern at its slashes.
+    private static func parts(of tokens: [Token]) -> [[Token]?] {
+        var (parts, part) = ([[Token]?](), [Token]())
+        for token in tokens + [.slash(isEscaped: false)] {
+            guard case .slash(let isEscaped) = token else {
+                part.append(token)
+                continue
+            }
+            let isAnyDepth = part.count > 1 && part.allSatisfy { $0 == .star }
+            // Before an escaped slash, git lets `**` stand for at least one folder.
+            if isAnyDepth, isEscaped { parts.append([.star]) }
+            parts.append(isAnyDepth ? nil : part)
+            part = []
+        }
+        return parts
+    }
+
     private static func tokens(_ text: ArraySlice<UInt8>) -> [Token] {
         var (rest, tokens) = (text, [Token]())
         func unescaped(_ byte: UInt8) -> UInt8 { byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte }
@@ -128,7 +144,8 @@ struct IgnoreRules: Sendable {
                 tokens.append(.byte(ranges, isNegated: isNegated))
             default:
                 let plain = unescaped(byte)
-                tokens.append(.byte([plain...plain], isNegated: false))
+                tokens.append(
+                    plain == .slash ? .slash(isEscaped: byte != .slash) : .byte([plain...plain], isNegated: false))
             }
         }
         return tokens
