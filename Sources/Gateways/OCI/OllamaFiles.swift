@@ -15,10 +15,10 @@ struct OllamaFiles: Sendable {
     init(_ files: [ModelFile]) {
         let all = files.filter { $0.bytes > 0 && ($0.content == .gguf || $0.path.lowercased().hasSuffix(".gguf")) }
         func isProjector(_ file: ModelFile) -> Bool { Self.words(of: file.path).contains("mmproj") }
-        // One of several parts ends like `-00001-of-00003.gguf`.
+        // One of several parts has `-00001-of-00003` in its name.
         func isPart(_ file: ModelFile) -> Bool {
-            let end = Self.words(of: file.path).suffix(3).map { UInt($0) == nil ? String($0) : "\($0.count)" }
-            return end == ["5", "of", "5"]
+            let shapes: [String] = Self.words(of: file.path).map { UInt($0) == nil ? String($0) : "\($0.count)" }
+            return shapes.firstRange(of: ["5", "of", "5"]) != nil
         }
         weights = all.filter { !isProjector($0) && !isPart($0) }
         projectors = all.filter(isProjector)
@@ -39,16 +39,36 @@ struct OllamaFiles: Sendable {
         return OCIImage(forOllama: [("model", file)] + projector + extras)
     }
 
-    /// The weights whose name ends in this quantisation, such as `Q8_0` or `UD-Q4_K_XL`. The shortest names come first.
+    /// The weights of this quantisation, such as `Q8_0` or `UD-Q4_K_XL`. Names that end in it come first.
     func weights(quantised tag: String) -> [ModelFile] {
-        guard tag.first?.isLetter == true else { return [] }
-        let wanted = Self.words(of: tag)
-        return weights.filter { Self.words(of: $0.path).suffix(max(wanted.count, 1)) == wanted[...] }
-            .sorted { Self.words(of: $0.path).count < Self.words(of: $1.path).count }
+        let (ending, wanted) = (weights(endingIn: tag), Self.words(of: tag))
+        // Inside a name, `v2` may be anything, and `F16` may be what a `Q4_K` was made from.
+        guard let last = wanted.last, Self.isQuantisation(last) else { return ending }
+        let inside = weights.filter {
+            let words = Self.words(of: $0.path)
+            return words.dropLast().firstRange(of: wanted) != nil && words.filter(Self.isQuantisation) == [last]
+        }
+        return ending + Self.shortestFirst(inside)
     }
 
     /// The weights for a client that names no quantisation, the best choice first.
-    var usualWeights: [ModelFile] { weights(quantised: Self.usual) + weights.sorted { $0.bytes < $1.bytes } }
+    var usualWeights: [ModelFile] { weights(endingIn: Self.usual) + weights.sorted { $0.bytes < $1.bytes } }
+
+    private func weights(endingIn tag: String) -> [ModelFile] {
+        guard tag.first?.isLetter == true else { return [] }
+        let wanted = Self.words(of: tag)
+        let found = weights.filter { Self.words(of: $0.path).suffix(max(wanted.count, 1)) == wanted[...] }
+        return Self.shortestFirst(found)
+    }
+
+    private static func isQuantisation(_ word: Substring) -> Bool {
+        let kind = word.prefix { $0.isLetter }
+        return kind != word && ["q", "iq", "tq", "f", "bf", "fp", "mxfp"].contains(kind)
+    }
+
+    private static func shortestFirst(_ files: [ModelFile]) -> [ModelFile] {
+        files.sorted { words(of: $0.path).count < words(of: $1.path).count }
+    }
 
     /// Whether the start of a GGUF file is that of a model, and not of an importance matrix, an adapter or a projector.
     /// Older files have no `general.type`.

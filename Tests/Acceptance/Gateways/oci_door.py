@@ -179,14 +179,17 @@ def test_ollama_gets_only_models_and_finds_long_quantisations(world):
     store = Local(world)
     content = store.publish("org/m@1", content={
         "m-Q8_0.gguf": gguf(), "m-imatrix.gguf": other(b"imatrix"), "lora-Q4_K_M.gguf": other(b"adapter"),
-        "m-UD-Q4_K_XL.gguf": gguf(64), "m-Q4_K_XL.gguf": gguf(64)})
+        "m-UD-Q4_K_XL.gguf": gguf(64), "m-Q4_K_XL.gguf": gguf(64), "m-IQ3_S-imat.gguf": gguf(64),
+        "m-Q8_0-imat.gguf": gguf(64), "m-v2-Q4_K_M-imat.gguf": gguf(64), "m-f16-q4_k.gguf": gguf(64),
+        "m-Q4_0-00001-of-00002-imat.gguf": gguf(64)})
     store.publish("org/matrix@1", content={"m.gguf": other(b"imatrix")})
     door = Gateway(store)
     for tag, name in [("latest", "Q8_0"), ("UD-Q4_K_XL", "UD-Q4_K_XL"), ("ud-q4_k_xl", "UD-Q4_K_XL"),
-                      ("Q4_K_XL", "Q4_K_XL")]:
+                      ("Q4_K_XL", "Q4_K_XL"), ("IQ3_S", "IQ3_S-imat"), ("Q8_0", "Q8_0"),
+                      ("Q4_K_M", "v2-Q4_K_M-imat")]:
         layers = door.get(f"/v2/org/m/manifests/{tag}", OLLAMA).json["layers"]
         same([layer["digest"] for layer in layers], [digest(content[f"m-{name}.gguf"])], f"the layers of {tag}")
         expect(door.get(f"/v2/org/m/blobs/{layers[0]['digest']}").body == content[f"m-{name}.gguf"], "other bytes")
-    for tag in ("imatrix", "Q4_K_M", "UD-Q8_0"):
+    for tag in ("imatrix", "lora-Q4_K_M", "UD-Q8_0", "v2", "IQ3", "F16", "Q4_0"):
         door.get(f"/v2/org/m/manifests/{tag}", OLLAMA, 404)
     door.get("/v2/org/matrix/manifests/latest", OLLAMA, 422)
