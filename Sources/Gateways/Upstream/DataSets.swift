@@ -70,9 +70,13 @@ struct DataSets: Sendable {
             isFile
             ? "/datasets/\(address.name)/resolve/\(address.revision.percentEncoded())/\(address.path.percentEncoded(keeping: "/"))"
             : route
-        let answer = try await upstream.ask(
-            visit.method, at: upstream.address(query.isEmpty ? target : "\(target)?\(query)"), headers: asked,
-            body: body)
+        let place = upstream.address(query.isEmpty ? target : "\(target)?\(query)")
+        var answer = try await upstream.ask(visit.method, at: place, headers: asked, body: body)
+        // A client would take the file for empty. Only its bytes tell the size.
+        let lacksSize = isFile && visit.method == .HEAD && answer.isSuccess && answer.length == nil
+        if lacksSize, answer.listedSize == nil || answer.head.status != .ok {
+            answer = try await upstream.ask(.GET, at: place, headers: asked, body: body)
+        }
         let (head, isContent) = (answer.head, isFile && answer.head.status.code < 400)
         func said(_ name: String) -> String? { head.headers.first(name: name) ?? answer.redirects.first(name: name) }
         var headers = HTTPHeaders(Self.answeredHeaders.compactMap { name in said(name).map { (name, $0) } })
@@ -97,33 +101,74 @@ struct DataSets: Sendable {
             let cursor = String(next.drop { $0 != "?" }).percentEncoded(keeping: "?&=%+")
             headers.add(name: "Link", value: "<\(visit.origin)\(route)\(cursor)>; rel=\"next\"")
         }
-        let length =
-            (head.headers.first(name: "Content-Length") ?? (visit.method == .HEAD ? said("X-Linked-Size") : nil))
-            .flatMap { UInt64($0) }
         if isContent {
-            let encoding = head.headers.first(name: "Content-Encoding")
-            if let encoding { headers.add(name: "Content-Encoding", value: encoding) }
-            // Clients check their file against this size. The storage may have a shorter copy.
-            if let size = said("X-Linked-Size") {
-                headers.add(name: "X-Linked-Size", value: size)
-                guard head.status != .ok || encoding != nil || length == nil || length == UInt64(size) else {
-                    throw upstream.fault("sends '\(address.path)' with another size than it lists")
-                }
-            }
+            let isListed = lacksSize && head.status == .ok
+            return try await file(at: address.path, from: answer, isListed: isListed, headers: headers)
         }
-        if let length, isContent || visit.method == .HEAD {
-            return WebResponse(head.status, headers: headers, bytes: length) { write in
-                while let piece = try await answer.next() { try await write(piece) }
-            }
+        if visit.method == .HEAD {
+            return WebResponse(head.status, headers: headers, bytes: answer.length ?? 0) { _ in }
         }
-        guard let whole = try await answer.collect(upTo: Limits.listingBytesMax) else {
-            throw upstream.fault("sends more than \(Limits.listingBytesMax >> 20) MiB without saying the length")
-        }
-        guard !isContent else { return WebResponse(head.status, headers: headers, body: whole) }
+        let whole = try await collect(answer)
         // With this field, a client would download by Xet, past the gateway.
         let json = try await offThePool {
             Array(buffer: whole).replacing(#""xetHash":"#.utf8, with: #""_xetHash":"#.utf8)
         }
         return WebResponse(head.status, headers: headers, body: ByteBuffer(bytes: json))
+    }
+
+    /// Passes a file on, unless the storage has a copy of another size than the upstream lists.
+    ///
+    /// - Parameter isListed: the listed size stands in for a missing length.
+    private func file(at path: String, from answer: UpstreamAnswer, isListed: Bool, headers: HTTPHeaders) async throws
+        -> WebResponse
+    {
+        let (status, encoding) = (answer.head.status, answer.head.headers.first(name: "Content-Encoding"))
+        var headers = headers
+        if let encoding { headers.add(name: "Content-Encoding", value: encoding) }
+        // Clients check their file against this size.
+        if let size = answer.listedSize { headers.add(name: "X-Linked-Size", value: "\(size)") }
+        func check(_ length: UInt64) throws {
+            guard encoding == nil, answer.isSuccess else { return }
+            var (total, isWhole) = (UInt64?(length), true)
+            if status == .partialContent {
+                // Such as `bytes 7-99/300`.
+                let range = answer.head.headers.first(name: "Content-Range") ?? ""
+                let numbers = range.trimmingPrefix("bytes ").split { "-/".contains($0) }.map { UInt64($0) }
+                guard numbers.count == 3, let first = numbers[0], let last = numbers[1], first <= last else {
+                    throw upstream.fault("sends a part of '\(path)' without saying which")
+                }
+                (total, isWhole) = (numbers[2], length > 0 && length - 1 == last - first)
+            }
+            guard isWhole, total == nil || answer.listedSize ?? total == total else {
+                throw upstream.fault("sends '\(path)' with another size than it lists")
+            }
+        }
+        guard let length = answer.length ?? (isListed ? answer.listedSize : nil) else {
+            let whole = try await collect(answer)
+            try check(UInt64(whole.readableBytes))
+            return WebResponse(status, headers: headers, body: whole)
+        }
+        try check(length)
+        return WebResponse(status, headers: headers, bytes: length) { write in
+            while let piece = try await answer.next() { try await write(piece) }
+        }
+    }
+
+    private func collect(_ answer: UpstreamAnswer) async throws -> ByteBuffer {
+        guard let whole = try await answer.collect(upTo: Limits.listingBytesMax) else {
+            throw upstream.fault("sends more than \(Limits.listingBytesMax >> 20) MiB without saying the length")
+        }
+        return whole
+    }
+}
+
+extension UpstreamAnswer {
+    fileprivate var isSuccess: Bool { (200..<300).contains(head.status.code) }
+
+    fileprivate var length: UInt64? { head.headers.first(name: "Content-Length").flatMap { UInt64($0) } }
+
+    /// The size of a file in Git LFS, which the Hub says when it redirects to the storage.
+    fileprivate var listedSize: UInt64? {
+        (head.headers.first(name: "X-Linked-Size") ?? redirects.first(name: "X-Linked-Size")).flatMap { UInt64($0) }
     }
 }

@@ -16,6 +16,7 @@ from harness.folders import files_in
 
 Seen = collections.namedtuple("Seen", "server path headers")
 COMMIT = "5" * 40
+CHUNKED = {"Transfer-Encoding": "chunked"}
 FILES = {"README.md": b"rows", "data/50% é.csv": b"a,b\n1,2\n", "data/train.parquet": os.urandom(300_000), "empty": b""}
 
 
@@ -23,6 +24,9 @@ class AnyMethod(Handler):
     do_HEAD = do_POST = do_PUT = do_DELETE = Handler.do_GET
 
     def reply(self, status=200, body=b"", headers=None):
+        if "Transfer-Encoding" in (headers or {}):
+            self.begin(status, headers)
+            return self.wfile.write(b"" if self.command == "HEAD" else b"%x\r\n%b\r\n0\r\n\r\n" % (len(body), body))
         if self.command != "HEAD":
             return super().reply(status, body, headers)
         return self.begin(status, {"Content-Length": len(body)} | (headers or {}))
@@ -33,7 +37,7 @@ class DataHub:
 
     def __init__(self, world):
         self.api, self.files, self.seen = Server(self.answer), Server(self.answer), []
-        # A body and headers that take the place of each file's.
+        # A status, a body and headers that take the place of each file's.
         self.stored = None
         for server in (self.api, self.files):
             server.RequestHandlerClass = AnyMethod
@@ -65,7 +69,7 @@ class DataHub:
                 "X-Linked-Etag": f'"{shown["lfs"]["oid"]}"', "X-Linked-Size": len(content), "X-Xet-Hash": "2" * 64})
         headers = {"ETag": '"of-storage"'} if "lfs" in shown else {"ETag": f'"{shown["oid"]}"', "X-Repo-Commit": COMMIT}
         if self.stored:
-            return request.reply(200, *self.stored)
+            return request.reply(*self.stored[:2], headers | self.stored[2])
         if asked := request.headers["Range"]:
             start, end = map(int, asked[6:].split("-"))
             return request.reply(206, content[start:end + 1],
@@ -126,9 +130,23 @@ def test_data_sets_pass_through_without_tokens_and_are_not_kept(world):
 def test_a_short_or_compressed_copy_of_a_data_file_does_not_pass_for_the_file(world):
     hub, content = DataHub(world), FILES["data/train.parquet"]
     door, path = Gateway(world.site(), "--upstream", hub.api.url), "/datasets/org/rows/resolve/main/data/train.parquet"
-    hub.stored = content[:100], {}
-    for method in ("HEAD", "GET"):
-        door.request(method, path, status=502)
-    hub.stored = gzip.compress(content), {"Content-Encoding": "gzip"}
+    hub.stored = 200, content[:100], {}
+    door.request("HEAD", path, status=502)
+    for stored in [(200, content[:100], {}), (200, content[:100], CHUNKED),
+                   (206, content[7:100], {"Content-Range": "bytes 7-99/100"}),
+                   (206, content[7:50], {"Content-Range": f"bytes 7-99/{len(content)}"} | CHUNKED)]:
+        hub.stored = stored
+        door.get(path, {"Range": "bytes=7-"} if stored[0] == 206 else {}, 502)
+    hub.stored = 200, gzip.compress(content), {"Content-Encoding": "gzip"}
     headers = door.get(path).headers
     same([headers["Content-Encoding"], headers["X-Linked-Size"]], ["gzip", str(len(content))], "the headers are")
+
+
+def test_a_data_file_has_its_size_although_the_upstream_sends_no_length(world):
+    """A Hub client takes the size from HEAD, and downloads nothing if that is 0."""
+    hub = DataHub(world)
+    door = Gateway(world.site(), "--upstream", hub.api.url)
+    for name in ("README.md", "data/train.parquet"):
+        hub.stored, path = (200, FILES[name], CHUNKED), f"/datasets/org/rows/resolve/main/{name}"
+        same(door.request("HEAD", path).headers["Content-Length"], str(len(FILES[name])), f"the size of {name} is")
+        expect(door.get(path).body == FILES[name], f"{name} has other bytes")
