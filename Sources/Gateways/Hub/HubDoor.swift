@@ -15,6 +15,7 @@ struct HubDoor: Sendable {
     let dataSets: DataSets?
     /// The cards of whole versions, by their models and roots.
     private let cards = SharedWork<String, ModelCard>()
+    private let downloads = OpenDownloads()
 
     /// Answers any request that is for no other door.
     func answer(_ visit: Visit) async -> WebResponse {
@@ -46,9 +47,14 @@ struct HubDoor: Sendable {
         try visit.allow([.GET, .HEAD])
         let snapshot = try await snapshot(of: address.name, at: address.revision, visit, as: caller)
         guard let file = snapshot.files.file(at: address.path) else { throw Self.lacks("file", address, snapshot) }
-        if snapshot.version != nil { try pullThrough.requireSettled(file, range: visit.headers.first(name: "Range")) }
-        let isDoubted = try await pullThrough.doubts.check(
-            file, of: snapshot, range: visit.headers.first(name: "Range"))
+        let asked = visit.headers.first(name: "Range")
+        // A hash, because a path may be long.
+        let place =
+            address.revision == snapshot.commit
+            ? nil : ByteBuffer(string: "\(address.name) \(address.revision) \(file.path)").sha256
+        if let place { try downloads.check(visit.headers, at: place, for: file, of: snapshot) }
+        let resumed = pullThrough.fetches(resumedBy: asked, of: file)
+        let isDoubted = try await pullThrough.doubts.check(file, of: snapshot, range: asked)
         var headers: HTTPHeaders = ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""]
         // Hub clients download from `Location`, and check only the size. It names the commit, so that a client never
         // mixes two versions if the branch moves.
@@ -58,8 +64,9 @@ struct HubDoor: Sendable {
                 name: "Location", value: "\(visit.origin)/\(address.fullName)/resolve/\(snapshot.commit)/\(path)")
         }
         return try await .file(bytes: file.bytes, headers: headers, for: visit) { range in
-            let source = try await snapshot.open(file, range)
-            return isDoubted ? pullThrough.doubts.holding(source, range, of: file) : source
+            var source = resumed.reduce(try await snapshot.open(file, range)) { $1.holding($0, range) }
+            if isDoubted { source = pullThrough.doubts.holding(source, range, of: file) }
+            return place.map { downloads.noting(source, range, at: $0, for: file, of: snapshot) } ?? source
         }
     }
 

@@ -108,6 +108,33 @@ final class Fetch: Sendable {
     /// Whether a client that asks from this offset on may have got earlier bytes here.
     func hasGivenBytes(before offset: UInt64) -> Bool { offset > 0 && offset <= state.value.given.end }
 
+    /// Passes on the rest of a download whose client may have bytes of this fetch, wherever that rest comes from.
+    /// Its last byte waits until the fetch has found those bytes right. Keeps (4).
+    func holding(_ source: ByteSource, _ range: Range<UInt64>) -> ByteSource {
+        var (position, held) = (range.lowerBound, ByteBuffer?.none)
+        var hasBegun = false
+        return ByteSource(next: { [self] in
+            defer { hasBegun = true }
+            if held == nil { held = try await source.next() }
+            guard var piece = held.take() else { return nil }
+            while position + UInt64(piece.readableBytes) == range.upperBound, state.value.outcome == nil {
+                let due = NIODeadline.now() + (hasBegun ? TimeAmount(Limits.heldByteTime) : .zero)
+                let now = try await state.wait(until: due) { $0.outcome != nil }
+                guard now.outcome == nil, piece.readableBytes > 1 || !hasBegun else { continue }
+                let first = piece.readSlice(length: min(1, piece.readableBytes - 1)) ?? ByteBuffer()
+                (held, piece) = (piece, first)
+            }
+            position += UInt64(piece.readableBytes)
+            // If this client leaves too, its next request must count as a resume.
+            if !give(through: position, of: range), case .failure = state.value.outcome {
+                throw Refusal(
+                    .serviceUnavailable,
+                    "An earlier download of this file could not be checked, and this one may resume it. Try again.")
+            }
+            return piece
+        })
+    }
+
     /// Reads a range. Its first piece is empty if the answer should begin before there are bytes.
     ///
     /// - Parameters:

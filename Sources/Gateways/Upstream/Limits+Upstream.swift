@@ -44,6 +44,10 @@ extension Limits {
     static let rememberedJobsMax = 10_000
     /// For so long, nobody may resume a download that has got wrong bytes.
     static let doubtTime = Duration.seconds(86_400)
+    /// A client that reads a file in ranges is expected back for so long.
+    static let rangePauseTime = Duration.seconds(600)
+    /// Unfinished downloads are remembered for so many different files at one branch and path.
+    static let openFilesAtAddressMax = 8
     /// So many of the ranges that were cut are remembered for one file.
     static let doubtedRangesMax = 256
     /// So many branches are looked up at a time, and so many files are fetched or wait for it.

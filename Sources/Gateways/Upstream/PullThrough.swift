@@ -55,11 +55,9 @@ final class PullThrough: Sendable {
         let known: Known
         do { known = try await read(version, in: history, for: caller) } catch { throw Refusal(reading: error) }
         let commit = known.listing.commit
-        // Taken before the doubts are checked: a fetch that is not among these has noted its doubts.
-        let running = state.withLock { $0.fetches }
         var snapshot = HubSnapshot(
             commit: commit, milliseconds: known.listing.milliseconds, files: known.listing.files,
-            open: { [self] in open($0, in: $1, of: model, known, history, running, headBy) }, message: Upstream.message)
+            open: { [self] in open($0, in: $1, of: model, known, history, headBy) }, message: Upstream.message)
         snapshot.card = ModelCard(labels: version.labels)
         snapshot.openKept = { try await model.kept($0, of: commit, in: $1) }
         return snapshot
@@ -93,22 +91,19 @@ final class PullThrough: Sendable {
 
     // MARK: Files
 
-    /// Throws for a client that may resume with unchecked bytes of a running fetch, at a version that is no listing.
-    /// `Doubts` hears of those bytes when the fetch ends, so ask it after this.
-    func requireSettled(_ file: HubSnapshot.File, range header: String?) throws {
-        let running = state.withLock { $0.fetches.values.filter { $0.source.file.etag == file.etag } }
-        guard !running.isEmpty, let header, let range = try WebResponse.range(header, of: file.bytes),
-            range.upperBound == file.bytes, running.contains(where: { $0.hasGivenBytes(before: range.lowerBound) })
-        else { return }
-        throw Refusal(
-            .serviceUnavailable, "An earlier download of '\(file.path)' is still being checked. Resume it later.",
-            headers: ["Retry-After": "5"])
+    /// The running fetches of this file, under any name, of which a client with this `Range` may have unchecked bytes.
+    /// `Doubts` hears of those bytes when a fetch ends, so ask it after this.
+    func fetches(resumedBy header: String?, of file: HubSnapshot.File) -> [Fetch] {
+        // The answer itself refuses a range outside the file.
+        guard let header, let start = (try? WebResponse.range(header, of: file.bytes))?.lowerBound else { return [] }
+        return state.withLock { $0.fetches.values.filter { $0.source.file.etag == file.etag } }
+            .filter { $0.hasGivenBytes(before: start) }
     }
 
     /// If the cluster turns out to have lost bytes of the file, this fetches it again and goes on where it was.
     private func open(
         _ file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known, _ history: History,
-        _ running: [ModelReference: Fetch], _ headBy: NIODeadline
+        _ headBy: NIODeadline
     ) -> ByteSource {
         let commit = known.listing.commit
         let fetched: @Sendable (Range<UInt64>) async throws -> ByteSource = {
@@ -118,12 +113,6 @@ final class PullThrough: Sendable {
             return kept
         }
         var (rest, source, isLost) = (range, ByteSource?.none, false)
-        // A client that resumes has unchecked bytes of that fetch, even if somebody else has kept the file since.
-        if let fetch = running[ModelReference(name: model.name, version: FetchedModel.stem(of: file))],
-            fetch.hasGivenBytes(before: range.lowerBound)
-        {
-            source = fetch.read(range, headBy: headBy, kept: fetched)
-        }
         return ByteSource(next: { [self] in
             while true {
                 do {

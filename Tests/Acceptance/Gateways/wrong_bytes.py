@@ -1,6 +1,7 @@
 """Wrong bytes from an upstream never end as a complete download, however the client goes on."""
 
 import concurrent.futures
+import contextlib
 import http.client
 
 import pytest
@@ -232,17 +233,29 @@ def test_a_resumed_download_is_cut_if_an_import_keeps_the_file_before_its_bytes_
     door.get(LARGE, {"Range": f"bytes={MIB + len(cut.value.partial)}-"}, 412)
 
 
-def test_a_push_of_the_right_file_does_not_let_a_client_resume_with_unchecked_bytes(world):
+@pytest.mark.parametrize("is_right", [False, True])
+def test_a_resume_ends_only_when_the_running_fetch_is_checked_wherever_the_rest_comes_from(world, is_right):
+    """A push and the import of another model bring the file, while the client's first bytes are still unchecked."""
     (hub, content), site, goes_on = upstream(world, 2 * MIB), world.site(), event(world)
+    sent, other = content if is_right else bytes(100_000) + content[100_000:], FakeHub(world)
+    other.commit("org/other", {"large.bin": content})
 
     def stalls(request, content):
-        request.send_file(bytes(len(content)), until=MIB)
+        request.send_file(sent, until=MIB)
         goes_on.wait()
+        request.wfile.write(sent[MIB:])
 
     hub.faults["large.bin"] = stalls
-    door = Gateway(site, "--upstream", hub.url)
+    door = Gateway(site, "--upstream", hub.url, "--timeout", 60)
     with door.open("GET", LARGE) as download:
         download.read(100_000)
-    site.publish(f"{NAME}@1", content={"large.bin": content})
-    door.get(LARGE, {"Range": "bytes=100000-"}, 503)
-    expect(door.get(LARGE).body == content, "a new download is wrong")
+    site("model", "import", "hf://org/other", "--upstream", other.url)
+    site.publish("org/pushed@1", content={"large.bin": content})
+    with contextlib.ExitStack() as stack:
+        rests = {(name, end): stack.enter_context(door.open(
+            "GET", f"/{name}/resolve/main/large.bin", headers={"Range": f"bytes=100000-{end - 1}"}))
+            for name in ("org/other", "org/pushed") for end in (100_001, 200_000, 2 * MIB)}
+        goes_on.set()
+        for (name, end), rest in rests.items():
+            expect(rest.read() == content[100_000:end] if is_right else is_cut(rest), f"{name} to {end} ends wrongly")
+    expect(door.get("/org/pushed/resolve/main/large.bin").body == content, "a new download is wrong")
