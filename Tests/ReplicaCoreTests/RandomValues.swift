@@ -75,7 +75,10 @@ extension SeededRandom {
         case 12:
             chance(1, in: 2)
                 ? .free(name: text(), version: text(), deletedAt: number())
-                : .deletion(Deletion(text(), some { $0.text() }, to: .allCases[below(4)], isForced: chance(1, in: 2)))
+                : .deletion(
+                    Deletion(
+                        text(), some { $0.text() }, to: .allCases[below(4)], isForced: chance(1, in: 2),
+                        if: [nil, .latest(text()), .listingsAsAt(number())][below(3)]))
         case 14, 15: .site(siteCommand())
         case 13: .raiseFeatures(to: UInt32(truncatingIfNeeded: number()))
         default:

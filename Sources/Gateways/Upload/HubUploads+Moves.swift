@@ -59,7 +59,7 @@ extension HubUploads {
             }
             // A version that was committed meanwhile stays under the old name.
             guard !versions.isEmpty else { return }
-            _ = try await old.store.delete(versions, of: old.name, now: false, force: true)
+            let deletion = try await old.store.delete(versions, of: old.name, now: false, force: true)
             // A concurrent move back to the old name may have deleted the copies. Both moves check after deleting, so at
             // least one of them notices, and undeletes its source.
             let held = try await catalog.versions(of: new.name, as: new.store)
@@ -70,40 +70,10 @@ extension HubUploads {
                     .conflict,
                     "\(new.name) has lost versions during the move, so \(old.name) stays. Set its aliases again.")
             }
-            // A forced failover may have lost a retirement.
-            let retired = Set(moved.filter(\.isRetired).map(\.version))
-            for copy in held where !copy.retired && retired.contains(copy.version) {
-                try await new.store.retire(copy.reference)
-            }
-            try await moveLateAliases(of: versions, from: old, to: new, holding: held)
+            try await LateChanges(versions: versions, held: held, old: old, new: new).carryOver(after: deletion)
         }.value
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(new.id, at: new.revision) }
-    }
-
-    /// Repeats under the new name the moves of aliases that came between the copy and the deletion of these versions.
-    /// It also sets those again whose copies a forced failover has lost.
-    private func moveLateAliases(
-        of versions: [ModelVersion], from old: Author, to new: Author, holding held: [ModelVersion]
-    ) async throws {
-        let (moved, events) = (Set(versions.map(\.version)), try await old.store.log(of: old.name))
-        let deletions = Dictionary(
-            events.filter { $0.kind == .deleted }.map { ($0.version, $0.revision) }, uniquingKeysWith: max)
-        let hasFailedOver = try await new.store.home(of: new.name).leap != new.home?.leap
-        for event in events where event.kind == .aliasDeleted && event.revision == deletions[event.previous] {
-            guard let alias = event.alias, let last = event.previous, moved.contains(last) else { continue }
-            let present = held.first { $0.aliases.contains(alias) }?.version
-            let copied = present == nil && hasFailedOver ? nil : versions.first { $0.aliases.contains(alias) }?.version
-            guard copied != last, present != last else { continue }
-            do throws(HoldfastError) {
-                try await new.store.setAlias(alias, of: new.name, to: last, if: copied.map { .names($0) } ?? .absent)
-            } catch {
-                guard error.code == .preconditionFailed else { throw error }
-                throw Refusal(
-                    .conflict,
-                    "The model has moved, but \(alias) was set to \(last) under the old name. \(error.message)")
-            }
-        }
     }
 
     /// What a version and its copy have in common.
@@ -131,14 +101,7 @@ extension HubUploads {
         let roots = Dictionary(versions.map { ($0.version, $0.root) }) { $1 }
         do {
             for version in versions {
-                // The next copy would take that commit's place on `main`.
-                if let latest = try await target.store.version("latest", of: target.name), latest.name == target.name,
-                    roots[latest.version] != latest.root
-                {
-                    throw Refusal(.conflict, "Somebody has published \(latest.reference) meanwhile.")
-                }
-                try await copy(
-                    version, as: version.version, message: version.message, labels: version.labels, to: target)
+                try await copy(version, to: target, behind: roots)
                 hasCopied = true
                 if version.retired {
                     try await target.store.retire(ModelReference(name: target.name, version: version.version))
@@ -151,6 +114,30 @@ extension HubUploads {
                 " The move has stopped, and \(target.name) has some of the versions. If \(source.name) still has them all, "
                 + "delete \(target.name) before you try again, unless somebody else has written to it."
             throw refusal
+        }
+    }
+
+    /// Copies a version, unless it would take the place of somebody else's commit on `main`.
+    ///
+    /// - Parameter roots: those of the versions that move, by their names.
+    private func copy(_ version: ModelVersion, to target: Author, behind roots: [String: String]) async throws {
+        func latest() async throws -> ModelVersion? {
+            try await target.store.version("latest", of: target.name).flatMap { $0.name == target.name ? $0 : nil }
+        }
+        while true {
+            let head = try await latest()
+            if let head, roots[head.version] != head.root {
+                throw Refusal(.conflict, "Somebody has published \(head.reference) meanwhile.")
+            }
+            let condition = head.map { ModelAlias.Condition.names($0.version) } ?? .absent
+            do {
+                return try await copy(
+                    version, as: version.version, message: version.message, labels: version.labels, to: target,
+                    ifLatest: target.home?.keepsBranchesApart == true ? condition : nil)
+            } catch let error as HoldfastError where error.code == .preconditionFailed {
+                // A policy refuses with the same code.
+                guard try await latest()?.version != head?.version else { throw error }
+            }
         }
     }
 

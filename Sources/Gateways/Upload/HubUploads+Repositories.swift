@@ -96,7 +96,7 @@ extension HubUploads {
         let from = Resolver.word(of: start ?? Branch.main)
         let empty = try await newBranches(of: author.name, in: catalog, for: visit, as: author.store)
         guard !empty.contains(branch.name) else { throw exists }
-        var beginsEmpty = isEmpty && empty.contains(from) || from == Self.emptyCommit
+        var beginsEmpty = empty.contains(from) && (isEmpty || from != Branch.main) || from == Self.emptyCommit
         if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
             beginsEmpty = true
         }
@@ -304,12 +304,14 @@ extension HubUploads {
 
     /// The name of a deleted version can be used again only for the same content on the same branch, by undeleting it.
     func copy(
-        _ source: ModelVersion, as word: String, message: String, labels: [String: String], to target: Author
+        _ source: ModelVersion, as word: String, message: String, labels: [String: String], to target: Author,
+        ifLatest: ModelAlias.Condition? = nil
     ) async throws {
         let reference = ModelReference(name: target.name, version: word)
         let store = target.store.withTimeout(milliseconds: 30_000)
         do throws(HoldfastError) {
-            _ = try await store.copy(source.reference, to: reference, message: message, labels: labels)
+            _ = try await store.copy(
+                source.reference, to: reference, message: message, labels: labels, ifLatest: ifLatest)
         } catch {
             guard error.code == .alreadyExists else { throw error }
             // If the name is free, a tag is in the way.
@@ -317,7 +319,7 @@ extension HubUploads {
             guard taken.version == word else { throw Self.isBranch(word) }
             guard taken.isDeleted else { throw Self.exists("\(reference)") }
             try Self.requireUndeletable(taken, as: source, ref: labels[Resolver.refLabel])
-            try await store.undeleteModel(reference)
+            try await store.undelete(taken, ifLatest: ifLatest)
         }
     }
 

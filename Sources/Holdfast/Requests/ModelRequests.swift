@@ -88,6 +88,7 @@ enum ModelRequests {
                 totals: totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline
             ) { (publication) async throws(HoldfastError) in
                 publication.ifLatest = latest
+                publication.isCopy = asked.isCopy == true && call.parts.state.now.featureVersion >= FeatureVersion.fifth
                 // A push of what was fetched needs a version of its own, or the name would go on following the upstream.
                 if asked.version == nil, try await isLatestFetched(of: asked.name, call) {
                     publication.reusesLatest = false
@@ -206,6 +207,8 @@ struct PublishRequest: Codable, Sendable {
     var notes: VersionNotes?
     /// For `model.publishIf`: the version that `latest` must name, or empty if there must be none.
     var ifLatest: String?
+    /// For `model.publishIf`: as `Publication.isCopy`.
+    var isCopy: Bool?
 
     /// The totals, if a manifest can have them.
     var totals: UploadTotals {

@@ -185,6 +185,11 @@ final class RequestService: @unchecked Sendable {
         {
             throw HoldfastError(.unavailable, "No version can be retired until every node runs this release.")
         }
+        if case .deletion(let asked) = envelope.command, asked.condition != nil, replica.raft.role == .leader,
+            state.now.featureVersion < FeatureVersion.fifth
+        {
+            throw HoldfastError(.unavailable, "No deletion can have a condition until every node runs this release.")
+        }
         // Only the leader decides: another node's caller goes to the leader.
         if envelope.command.needsRoom, replica.raft.role == .leader,
             let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.members)

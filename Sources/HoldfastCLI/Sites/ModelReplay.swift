@@ -49,7 +49,19 @@ struct ModelReplay {
                 continue
             }
             // Each partial version of a fetched commit has its own step.
-            _ = try await global.withStore { try await $0.delete([there], of: there.name, now: false, force: false) }
+            if there.isSingleFile {
+                let isDeleted = try await global.withStore { store in
+                    try await store.deleteUnlessShared(there) { branch.models[$0.reference] == .delete }
+                }
+                guard isDeleted else {
+                    StandardError.line("Skipped the deletion of \(reference), because another commit may need it.")
+                    continue
+                }
+            } else {
+                _ = try await global.withStore { store in
+                    try await store.delete([there], of: there.name, now: false, force: false)
+                }
+            }
             document.modelsPushed += 1
         }
     }
@@ -62,6 +74,11 @@ struct ModelReplay {
             try await hasChanged(tag, of: model.name)
         {
             return "The primary has changed the tag \(tag) since the failover."
+        }
+        // A copy would undo what the primary has done to the version under its old name.
+        let source = found.0?.isDeleted == false ? nil : try await sourceOfMove(to: model)
+        if let source, source.isDeleted {
+            return "It was moved from \(source.reference), which the primary has deleted."
         }
         switch found {
         case (nil, _):
@@ -87,8 +104,23 @@ struct ModelReplay {
                 return nil
             }
         }
-        if model.retired { try await global.withStore { store in try await store.retire(reference) } }
+        if model.retired || source?.retired == true {
+            try await global.withStore { store in try await store.retire(reference) }
+        }
         document.modelsPushed += 1
+        return nil
+    }
+
+    /// If this branch has moved the version from another model: that version as the primary has it now.
+    private func sourceOfMove(to model: ModelVersion) async throws -> ModelVersion? {
+        for (old, step) in branch.models where step == .delete && old.version == model.version && old.name != model.name
+        {
+            let there = try await global.withStore { try await $0.version(model.version, of: old.name) }
+            guard let there, there.reference == old, there.root == model.root else { continue }
+            // A deletion from before the sites parted says nothing about this copy.
+            if there.isDeleted, try await atPrimary(old).1 { continue }
+            return there
+        }
         return nil
     }
 

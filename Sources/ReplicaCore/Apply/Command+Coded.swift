@@ -210,7 +210,7 @@ extension Publication: Coded {
         notes.encode(into: &writer)
         marks.encode(into: &writer)
         signed.encode(into: &writer)
-        writer.byte((reusesLatest ? 1 : 0) | (ifLatest == nil ? 0 : 2))
+        writer.byte((reusesLatest ? 1 : 0) | (ifLatest == nil ? 0 : 2) | (isCopy ? 4 : 0))
         if let ifLatest { writer.text(ifLatest) }
         writer.bool(uploadNumber != nil)
         if let uploadNumber { writer.varint(uploadNumber) }
@@ -232,8 +232,9 @@ extension Publication: Coded {
         publication.marks = try .decode(from: &reader)
         publication.signed = try .decode(from: &reader)
         let flags = try reader.byte()
-        guard flags < 4 else { throw .unknownTag(what: codedName, flags) }
+        guard flags < 8 else { throw .unknownTag(what: codedName, flags) }
         publication.reusesLatest = flags & 1 != 0
+        publication.isCopy = flags & 4 != 0
         publication.ifLatest = flags & 2 != 0 ? try reader.text() : nil
         publication.uploadNumber = try reader.bool() ? try reader.varint() : nil
         publication.storedBytes = try reader.varint()

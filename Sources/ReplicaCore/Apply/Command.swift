@@ -197,6 +197,8 @@ package struct Publication: Sendable, Hashable {
     package var reusesLatest = false
     /// The version that `latest` must name, or empty if there must be none. It needs `FeatureVersion.fourth`.
     package var ifLatest: String?
+    /// It copies a version, so it is no commit of a Hub client, whatever its labels say. It needs `FeatureVersion.fifth`.
+    package var isCopy = false
     /// What the leader found in the bytes.
     package var marks = FileMarks()
     package var signed = Endorsement()

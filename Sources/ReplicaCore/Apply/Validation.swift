@@ -34,6 +34,9 @@ extension Command {
             return Check.name(publication.name) ?? publication.version.flatMap(Check.version)
                 ?? publication.notes.refusal ?? publication.ifLatest.flatMap { $0.isEmpty ? nil : Check.version($0) }
         case .deletion(let deletion):
+            if case .latest(let word) = deletion.condition, !word.isEmpty, let refusal = Check.version(word) {
+                return refusal
+            }
             return deletion.refusal ?? Check.name(deletion.name) ?? deletion.versions.compactMap(Check.version).first
         case .free(let name, let version, _): return Check.name(name) ?? Check.version(version)
         case .policy(.replace(let old, let new)): return old.refusal ?? new.refusal

@@ -6,6 +6,7 @@ extension Applier {
     mutating func perform(_ deletion: Deletion, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         guard !deletion.retires else { return try retire(deletion.versions, of: deletion.name, &group) }
         let (name, hides) = (deletion.name, deletion.state != .undeleted)
+        if let refusal = try refusal(unless: deletion.condition, in: name, &group) { return .refused(refusal) }
         let table = try aliases(of: name, &group)
         var changing: [StoredVersion] = []
         var outcome = Outcome.done(revision: state.revision)
@@ -60,6 +61,25 @@ extension Applier {
         _ = commit(&group)
         raiseFeedFloor(&group)
         return outcome
+    }
+
+    private mutating func refusal(
+        unless condition: Deletion.Condition?, in name: String, _ group: inout ApplyGroup
+    ) throws(RowError) -> Refusal? {
+        switch condition {
+        case nil: return nil
+        case .latest(let expected):
+            return try (latest(of: name, &group)?.version ?? "") == expected ? nil : .latestHasChanged(name)
+        case .listingsAsAt(let revision):
+            let keys = KeySelector.prefix(ModelName.key(name, FetchedVersion.listingPrefix))
+            var all = RowAllowance(.max, at: readPoint)
+            let listings = try read(RangeQuery(keys, space: .system, keysOnly: true), bytesMax: .max, &all, &group).kvs
+            guard listings.contains(where: { $0.modRevision > revision }) else { return nil }
+            return Refusal(
+                .preconditionFailed,
+                "Somebody has fetched or changed a commit of \(name) meanwhile, and it may need the same files. Try again."
+            )
+        }
     }
 
     /// Marks versions that are not deleted as retired.

@@ -10,11 +10,7 @@ extension Applier {
         let upload = uploads[place]
         if let refusal = try refusal(of: wanted, from: upload, &group) { return .refused(refusal) }
         if let expected = wanted.ifLatest, try (latest(of: wanted.name, &group)?.version ?? "") != expected {
-            return .refused(
-                Refusal(
-                    .preconditionFailed,
-                    "The latest version of \(wanted.name) has changed, so nothing was published. See what happened "
-                        + "with: holdfast model log \(wanted.name)"))
+            return .refused(.latestHasChanged(wanted.name))
         }
         let version: String
         if let chosen = wanted.version ?? upload.version {

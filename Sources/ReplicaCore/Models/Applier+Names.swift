@@ -29,8 +29,7 @@ extension Applier {
 
     /// Refuses a commit of a Hub client that would hide another model, or take the name of a lost version.
     func refusal(ofCommit wanted: Publication, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
-        // A copy has the label too, but no condition.
-        guard featureVersion >= FeatureVersion.fifth, wanted.notes.labels[Resolver.authorLabel] != nil,
+        guard featureVersion >= FeatureVersion.fifth, wanted.notes.labels[Resolver.authorLabel] != nil, !wanted.isCopy,
             let latest = wanted.ifLatest
         else { return nil }
         guard latest.isEmpty else {

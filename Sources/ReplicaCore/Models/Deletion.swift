@@ -1,5 +1,13 @@
 /// The command that deletes, undeletes, frees or retires versions of one model: all of them, or none.
 package struct Deletion: Sendable, Hashable {
+    /// What the sender has relied on. The command fails if it does not hold.
+    package enum Condition: Sendable, Hashable {
+        /// `latest` names this version. Empty if there must be none.
+        case latest(String)
+        /// No listing of a fetched commit has changed after this revision. Such a commit may need the single files.
+        case listingsAsAt(UInt64)
+    }
+
     package var name: String
     /// Versions, not aliases.
     package var versions: [String]
@@ -7,6 +15,8 @@ package struct Deletion: Sendable, Hashable {
     package var state: ModelRecord.State
     /// Whether their aliases are deleted with them. Otherwise an alias makes the command fail.
     package var isForced: Bool
+    /// It needs `FeatureVersion.fifth`.
+    package var condition: Condition?
     /// Whether the command retires the versions instead. It then needs `FeatureVersion.fourth`.
     package private(set) var retires = false
 
@@ -19,7 +29,11 @@ package struct Deletion: Sendable, Hashable {
         retires = true
     }
 
-    package init(_ name: String, _ versions: [String], to state: ModelRecord.State, isForced: Bool = false) {
+    package init(
+        _ name: String, _ versions: [String], to state: ModelRecord.State, isForced: Bool = false,
+        if condition: Condition? = nil
+    ) {
+        self.condition = condition
         self.name = name
         self.versions = versions
         self.state = state
@@ -45,7 +59,15 @@ extension Deletion: Coded {
         writer.varint(versions.count)
         for version in versions { writer.text(version) }
         writer.byte(retires ? Self.retirementTag : state.rawValue)
-        writer.bool(isForced)
+        switch condition {
+        case nil: writer.bool(isForced)
+        case .latest(let version):
+            writer.byte(isForced ? 3 : 2)
+            writer.text(version)
+        case .listingsAsAt(let revision):
+            writer.byte(isForced ? 5 : 4)
+            writer.varint(revision)
+        }
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Deletion {
@@ -59,7 +81,13 @@ extension Deletion: Coded {
             reader = ahead
             return Deletion(retiring: versions, of: name)
         }
-        return Deletion(name, versions, to: try .decode(from: &reader), isForced: try reader.bool())
+        var deletion = Deletion(name, versions, to: try .decode(from: &reader))
+        let flags = try reader.byte()
+        guard flags < 6 else { throw .unknownTag(what: codedName, flags) }
+        deletion.isForced = flags & 1 != 0
+        if flags & 2 != 0 { deletion.condition = .latest(try reader.text()) }
+        if flags & 4 != 0 { deletion.condition = .listingsAsAt(try reader.varint()) }
+        return deletion
     }
 }
 
@@ -80,6 +108,14 @@ extension Refusal {
             .alreadyExists,
             "\(name)@\(version) was deleted, and its name cannot be used again. Choose another name for the version, "
                 + "or leave it out.")
+    }
+
+    /// A condition on `latest` does not hold.
+    package static func latestHasChanged(_ name: String) -> Refusal {
+        Refusal(
+            .preconditionFailed,
+            "The latest version of \(name) has changed, so nothing was published. See what happened "
+                + "with: holdfast model log \(name)")
     }
 
     /// An alias protects its version.

@@ -1,14 +1,20 @@
 """A move or a commit that meets another change undoes nothing, and reports no success that it has not had."""
 
 import contextlib
+import itertools
 import threading
+
+import pytest
 
 from harness.checks import expect, same
 from harness.doors import Gateway, node_door
+from harness.fake_hub import FakeHub
 from harness.hub_commits import commit, inline, slow_commit
 from harness.links import Link
 from harness.pairs import await_standby, follow
 from harness.small_models import folder
+
+from .slow_upstream import imports
 
 API = "/api/models/org/m"
 MOVE = ("POST", "/api/repos/move", {"fromRepo": "org/m", "toRepo": "org/n"})
@@ -74,6 +80,108 @@ def test_a_move_stops_for_a_commit_to_the_new_name(world):
     door = two_versions(site := world.site())
     same(move(site, {"v1": lambda: commit(door, "org/n", inline("g", b"new"))}).status, 409, "the answer is")
     same(door.get("/org/n/resolve/main/g").body, b"new", "main has")
+
+
+def step_by_step(link, prepare, act):
+    """Lets a rival strike at each step of `act`. Yields the name, the rival's outcome and that of `act`.
+
+    `prepare` gets a new name each time, and returns the rival.
+    """
+    for step in itertools.count(1):
+        rival = prepare(name := f"org/m{step}")
+        with link.turn:
+            link.left, link.outcome, link.act = step, None, rival
+        done = act(name)
+        with link.turn:
+            link.left, outcome = 0, link.outcome
+        if not outcome:
+            expect(step > 3, f"there are only {step} steps")
+            return
+        yield name, outcome, done
+
+
+class Rival(Link):
+    """Holds one answer back while a rival acts."""
+
+    def __init__(self, site):
+        super().__init__()
+        self.turn, self.left, self.act, self.outcome = threading.Lock(), 0, None, None
+        self.endpoint = self.to(site.nodes[0].endpoint)
+        site.world.closing.callback(self.close)
+
+    def carry(self, count, is_answer):
+        with self.turn:
+            self.left -= is_answer
+            if is_answer and self.left == 0:
+                self.outcome = self.act()
+
+
+def rename(door, old, new, status=None):
+    return door.request("POST", "/api/repos/move", {"fromRepo": old, "toRepo": new}, status=status)
+
+
+@pytest.mark.parametrize("is_back", [False, True])
+def test_a_move_overtakes_no_commit_to_the_new_name(world, is_back):
+    """A move back to an earlier name undeletes its versions instead of copying them."""
+    door, link = node_door(site := world.site()), Rival(site)
+    mover = Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token)
+
+    def prepare(name):
+        for content in (b"1", b"2"):
+            commit(door, f"{name}-new" if is_back else name, inline("f", content))
+        if is_back:
+            rename(door, f"{name}-new", name, 200)
+        return lambda: commit(door, f"{name}-new", inline("g", b"new"), status=None)
+
+    for name, rival, _ in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
+        if rival.status == 200:
+            door.get(f"/{name}-new/resolve/main/g")
+
+
+@pytest.mark.parametrize("gone", ["v1", "prod", "main"])
+def test_a_move_that_succeeds_has_undone_no_deletion(world, gone):
+    """The rival deletes a tag or a branch, or erases the model."""
+    door, link = node_door(site := world.site()), Rival(site)
+    mover = Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token)
+
+    def prepare(name):
+        commit(door, name, inline("f", b"1"))
+        if gone == "main":
+            return lambda: site("model", "delete", name, "--now", "--force", status=None)
+        route = f"/api/models/{name}/{'tag' if gone == 'v1' else 'branch'}/"
+        door.request("POST", route + ("main" if gone == "v1" else gone), {"tag": gone})
+        return lambda: door.request("DELETE", route + gone, status=None)
+
+    for name, rival, moved in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
+        if rival.status in (0, 200) and moved.status == 200:
+            door.get(f"/{name}-new/resolve/{gone}/f", status=404)
+
+
+def test_a_deletion_takes_no_file_from_a_commit_that_is_imported_meanwhile(world):
+    door, link, hub = node_door(site := world.site()), Rival(site), FakeHub(world)
+    files, first = {"README.md": b"1", "w.bin": bytes(20_000), "w.onnx": b"1"}, {}
+
+    def prepare(name):
+        first[name] = hub.commit(name, files)
+        imports(site, hub, name=name)
+        hub.commit(name, files | {"README.md": b"2", "w.onnx": b"2"})
+        return lambda: imports(site, hub, "--exclude", "*.onnx", name=name)
+
+    def delete(name):
+        return site("model", "delete", f"{name}@{first[name]}", status=None, HOLDFAST_ENDPOINT=link.endpoint)
+
+    for name, _, deletion in step_by_step(link, prepare, delete):
+        expect(deletion.status == 0 or "Try again" in deletion.text, deletion.text)
+        door.get(f"/{name}/resolve/{hub.branches[name, 'main']}/w.bin")
+
+
+def test_a_branch_can_begin_at_an_empty_branch_after_main_has_got_a_commit(world):
+    door = node_door(world.site())
+    door.request("POST", "/api/repos/create", {"name": "org/m"})
+    door.request("POST", f"{API}/branch/first", {})
+    commit(door, "org/m", inline("f", b"1"))
+    door.request("POST", f"{API}/branch/second", {"startingPoint": "first"})
+    same(door.get(f"{API}/revision/second").json["siblings"], [], "the files are")
 
 
 def test_an_upload_does_not_begin_a_model_again_without_its_unchanged_files(world):

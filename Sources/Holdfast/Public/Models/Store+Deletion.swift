@@ -37,6 +37,38 @@ extension Store {
     public func deleteModel(
         _ reference: ModelReference, now: Bool = false, force: Bool = false
     ) async throws(HoldfastError) -> ModelDeletion {
+        var chosen = try await versions(deletedAs: reference, now: now)
+        var looked: Revision?
+        if reference.version != nil, chosen.contains(where: \.isSingleFile) {
+            looked = try await revisionForDeletion(in: reference.name)
+            chosen = try await versions(deletedAs: reference, now: now)
+        }
+        return try await delete(chosen, of: reference.name, now: now, force: force, listingsAsAt: looked)
+    }
+
+    /// Deletes a single file of fetched commits, unless a commit that stays has no whole version, and may need it.
+    ///
+    /// - Parameter isGoing: whether the caller deletes this version too.
+    /// - Returns: whether the file is deleted.
+    package func deleteUnlessShared(_ file: ModelVersion, isGoing: (ModelVersion) -> Bool) async throws(HoldfastError)
+        -> Bool
+    {
+        let looked = try await revisionForDeletion(in: file.name)
+        let staying = try await storedVersions(of: file.name).filter { !$0.isDeleted && !isGoing($0) }
+        guard !staying.haveOnlyPartsOfCommit else { return false }
+        _ = try await delete([file], of: file.name, now: false, force: false, listingsAsAt: looked)
+        return true
+    }
+
+    /// The revision that a deletion can name as its condition. Nil below feature version 5.
+    private func revisionForDeletion(in name: String) async throws(HoldfastError) -> Revision? {
+        let home = try await home(of: name)
+        return home.keepsBranchesApart ? home.revision : nil
+    }
+
+    /// The versions that `deleteModel` takes.
+    private func versions(deletedAs reference: ModelReference, now: Bool) async throws(HoldfastError) -> [ModelVersion]
+    {
         let all = try await storedVersions(of: reference.name)
         var chosen = all
         if let word = reference.version {
@@ -60,7 +92,7 @@ extension Store {
         guard !chosen.isEmpty else { throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, nil)) }
         // Versions that were deleted before keep their own day.
         if !now, chosen.contains(where: { !$0.isDeleted }) { chosen.removeAll(where: \.isDeleted) }
-        return try await delete(chosen, of: reference.name, now: now, force: force)
+        return chosen
     }
 
     /// Deletes the versions that were published before `newest`, as `deleteModel` does, so that `count` versions are left
@@ -130,8 +162,14 @@ extension Store {
         if let word = reference.version, Hex.isDigits(String(word.prefix(40)), count: 40) {
             parts = try await storedVersions(of: reference.name).parts(deletedWith: word)
         }
-        _ = try await change(versions + parts, of: reference.name, to: .undeleted, force: false)
+        _ = try await change(versions + parts, of: reference.name, to: .undeleted)
         return versions
+    }
+
+    /// Brings one pushed version back, with a condition like `PushOptions.ifLatest`. That needs feature version 5.
+    package func undelete(_ version: ModelVersion, ifLatest: ModelAlias.Condition?) async throws(HoldfastError) {
+        let latest: String? = ifLatest.map { if case .names(let version) = $0 { version } else { "" } }
+        _ = try await change([version.version], of: version.name, to: .undeleted, if: latest.map { .latest($0) })
     }
 
     /// Retires a version: `latest` passes over it from now on. It stays listed and readable, and keeps its bytes and its
@@ -170,8 +208,9 @@ extension Store {
         return try await router.call(SpaceRequests.cost, CostQuestion(groups: groups, isNow: isNow), deadline: deadline)
     }
 
+    /// - Parameter listingsAsAt: single files go only if no listing has changed after this revision.
     package func delete(
-        _ models: [ModelVersion], of name: String, now: Bool, force: Bool
+        _ models: [ModelVersion], of name: String, now: Bool, force: Bool, listingsAsAt: Revision? = nil
     ) async throws(HoldfastError) -> ModelDeletion {
         // The cluster checks each step. This check keeps the first steps from being done when a later one must fail.
         for model in models where !force {
@@ -189,7 +228,10 @@ extension Store {
             versions.count > Limits.deletionVersionsMax
             ? [versions.filter { !late.contains($0) }, versions.filter(heads.contains), listings] : [versions]
         var changed: [ModelVersion] = []
-        for step in steps { changed += try await change(step, of: name, to: now ? .freed : .deleted, force: force) }
+        for (index, step) in steps.enumerated() {
+            let condition: Deletion.Condition? = index == 0 ? listingsAsAt.map { .listingsAsAt($0) } : nil
+            changed += try await change(step, of: name, to: now ? .freed : .deleted, force: force, if: condition)
+        }
         return ModelDeletion(
             name: name, versions: versions, aliases: models.flatMap(\.aliases), bytes: cost.bytes.first,
             freedAfterMilliseconds: now ? nil : (changed + models).compactMap(\.freedAfterMilliseconds).min(),
@@ -198,12 +240,14 @@ extension Store {
 
     /// Returns one version of each step.
     private func change(
-        _ versions: [String], of name: String, to state: ModelRecord.State, force: Bool
+        _ versions: [String], of name: String, to state: ModelRecord.State, force: Bool = false,
+        if condition: Deletion.Condition? = nil
     ) async throws(HoldfastError) -> [ModelVersion] {
         var changed: [ModelVersion] = []
         for first in stride(from: 0, to: versions.count, by: Limits.deletionVersionsMax) {
             let step = Deletion(
-                name, Array(versions[first...].prefix(Limits.deletionVersionsMax)), to: state, isForced: force)
+                name, Array(versions[first...].prefix(Limits.deletionVersionsMax)), to: state, isForced: force,
+                if: condition)
             let outcome = try await router.command(.deletion(step), deadline: deadline)
             guard case .model(let model) = outcome else { throw HoldfastError.unexpected(outcome) }
             changed.append(ModelVersion(model))
@@ -212,17 +256,28 @@ extension Store {
     }
 }
 
+extension ModelVersion {
+    /// Whether it keeps one file for all fetched commits that have that file.
+    package var isSingleFile: Bool { isPartial && version.hasPrefix(FetchedVersion.filePrefix) }
+}
+
 extension [ModelVersion] {
+    /// Whether some commit has a listing among these, but no whole version.
+    fileprivate var haveOnlyPartsOfCommit: Bool {
+        let wholes = Set(filter(\.isFetched).map(\.fetchedCommit))
+        return contains { $0.fetched?.revision != nil && !wholes.contains($0.fetchedCommit) }
+    }
+
     /// The partial versions that go with a commit. Commits share equal files, so those stay while another commit has no
     /// whole version. They then go with a later deletion.
     fileprivate func parts(onlyOf commit: String, now: Bool) -> [ModelVersion] {
         // Another commit that can still be undeleted must not lose its files for good.
         let others = filter { (now || !$0.isDeleted) && $0.fetchedCommit != commit }
         let wholes = Set(others.filter(\.isFetched).map(\.fetchedCommit))
-        let areShared = others.contains { $0.fetched?.revision != nil && !wholes.contains($0.fetchedCommit) }
+        let areShared = others.haveOnlyPartsOfCommit
         return filter { part in
             guard part.isPartial, part.fetched?.sameAs == nil else { return false }
-            guard part.version.hasPrefix(FetchedVersion.filePrefix) else { return part.fetchedCommit == commit }
+            guard part.isSingleFile else { return part.fetchedCommit == commit }
             return !areShared
                 && (part.fetchedCommit == commit || !part.isDeleted && !wholes.contains(part.fetchedCommit))
         }
