@@ -144,10 +144,15 @@ def test_a_move_that_succeeds_has_undone_no_deletion(world, gone):
     door, link = node_door(site := world.site()), Rival(site)
     mover = Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token)
 
+    def erase(name):
+        """Once the move has deleted the old name, an erasure concerns only what could be undeleted there."""
+        found = door.get(f"/api/models/{name}", status=None)
+        return site("model", "delete", name, "--now", "--force") if found.status == 200 else found
+
     def prepare(name):
         commit(door, name, inline("f", b"1"))
         if gone == "main":
-            return lambda: site("model", "delete", name, "--now", "--force", status=None)
+            return lambda: erase(name)
         route = f"/api/models/{name}/{'tag' if gone == 'v1' else 'branch'}/"
         door.request("POST", route + ("main" if gone == "v1" else gone), {"tag": gone})
         return lambda: door.request("DELETE", route + gone, status=None)
