@@ -176,10 +176,11 @@ struct HubDoor: Sendable {
         async throws -> HubSnapshot?
     {
         var found: ModelVersion?
+        var isFallback = false
         switch history.meaning(of: revision) {
         case .version(let version): found = version
         case .upstream(let kept) where fetches:
-            found = try await pullThrough.version(
+            (found, isFallback) = try await pullThrough.version(
                 at: Resolver.spelling(of: revision), kept: kept, in: history, for: caller)
         case .empty:
             // `main` may have been an alias of another branch's commit.
@@ -192,10 +193,13 @@ struct HubDoor: Sendable {
         }
         guard let found else { return nil }
         if found.isPartial {
-            return try await pullThrough.snapshot(of: found, in: history, for: caller, headBy: headBy)
+            var snapshot = try await pullThrough.snapshot(of: found, in: history, for: caller, headBy: headBy)
+            snapshot.isFallback = isFallback
+            return snapshot
         }
         catalog.remember(found)
         var snapshot = try await catalog.snapshot(of: found, as: caller)
+        snapshot.isFallback = isFallback
         // Clients look for the files under the commit that they have asked for.
         if case let word = Resolver.word(of: revision), Catalog.isCommit(word) { snapshot.commit = word }
         let listings = history.versions.filter { $0.isPartial && $0.fetchedCommit == found.fetchedCommit }

@@ -27,6 +27,8 @@ struct HubSnapshot: Sendable {
     var message = ""
     /// The version, if the cluster has it whole.
     var version: ModelVersion?
+    /// Whether the branch has a newer commit, which the gateway cannot fetch at the moment.
+    var isFallback = false
     /// What the upstream has said about the model.
     var card = ModelCard()
     /// Reads as `open` does, but fetches nothing: it gives nil for a file that the cluster lacks. Nil if it has all.

@@ -1,4 +1,3 @@
-internal import Primitives
 internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
@@ -14,9 +13,15 @@ final class OpenDownloads: Sendable {
         var unfinished = 0
         /// They have given no byte from here on.
         var end: UInt64 = 0
-        var until = ContinuousClock.now
-        /// For a commit that is not whole here and was read in ranges: its time, and how long such a reader may pause.
-        var ranged: (milliseconds: UInt64, until: ContinuousClock.Instant)?
+        var last = ContinuousClock.now
+        /// Whether a client may lack the end of a finished answer, which was still in a buffer when its link broke.
+        var hasLongAnswer = false
+        var hasRanges = false
+        /// As `HubSnapshot.isFallback`, for the last answer.
+        var isFallback = false
+
+        var isRecent: Bool { .now < last + Limits.downloadPauseTime }
+        var counts: Bool { isRecent || unfinished > 0 && .now < last + Limits.doubtTime }
     }
 
     /// By the address, and then by the hash of the file.
@@ -30,13 +35,13 @@ final class OpenDownloads: Sendable {
             !headers.contains(name: "If-Range"), !headers.contains(name: "If-Match"),
             let start = (try? WebResponse.range(header, of: .max))?.lowerBound, start > 0
         else { return }
-        let date: UTCTime? = snapshot.version?.fetched.flatMap { UTCTime(rfc3339: $0.date) }
-        let made: UInt64 = date.map { UInt64(clamping: $0.milliseconds) } ?? snapshot.milliseconds
         let others: [String: Reads] = reads.withLock { $0[address] ?? [:] }
-        for (etag, other) in others where etag != file.etag && .now < other.until {
-            let isResume = other.unfinished > 0 && start <= other.end && header.hasSuffix("-")
-            let hasGoneBack = other.ranged.map { made < $0.milliseconds && .now < $0.until } == true
-            guard isResume || hasGoneBack else { continue }
+        for (etag, other) in others where etag != file.etag && other.counts {
+            let isCut = other.unfinished > 0
+            let isResume = (isCut || other.hasLongAnswer) && start <= other.end && header.hasSuffix("-")
+            // Any range may go on with an earlier one. That is refused only where the Hub itself would not mix files.
+            let isOwnDoing = (other.isFallback || snapshot.isFallback) && other.isRecent && (isCut || other.hasRanges)
+            guard isResume || isOwnDoing else { continue }
             throw Refusal(
                 .preconditionFailed,
                 "The branch has another '\(file.path)' than when a download of it began. Download the file again from "
@@ -49,18 +54,20 @@ final class OpenDownloads: Sendable {
         _ source: ByteSource, _ range: Range<UInt64>, at address: String, for file: HubSnapshot.File,
         of snapshot: HubSnapshot
     ) -> ByteSource {
-        let mayGoBack = snapshot.version == nil && range != 0..<file.bytes
+        let (isRange, isFallback) = (range != 0..<file.bytes, snapshot.isFallback)
+        let isLong = range.upperBound - range.lowerBound > Limits.atOnceBytesMax
         var position = range.lowerBound
         return ByteSource(next: { [self] in
             guard let piece = try await source.next() else { return nil }
             let begins = position == range.lowerBound
             position += UInt64(piece.readableBytes)
             let ends = position == range.upperBound
-            guard piece.readableBytes > 0, mayGoBack || !(begins && ends) else { return piece }
+            guard piece.readableBytes > 0, isRange || isLong || !(begins && ends) else { return piece }
             update(file.etag, at: address) { [position] reads in
                 reads.unfinished += (begins ? 1 : 0) - (ends ? 1 : 0)
-                (reads.end, reads.until) = (max(reads.end, position), .now + Limits.doubtTime)
-                if mayGoBack { reads.ranged = (snapshot.milliseconds, .now + Limits.rangePauseTime) }
+                (reads.end, reads.last, reads.isFallback) = (max(reads.end, position), .now, isFallback)
+                if isLong { reads.hasLongAnswer = true }
+                if isRange { reads.hasRanges = true }
             }
             return piece
         })
@@ -68,14 +75,13 @@ final class OpenDownloads: Sendable {
 
     private func update(_ etag: String, at address: String, _ change: (inout Reads) -> Void) {
         reads.withLock { all in
-            var files = (all.removeValue(forKey: address) ?? [:]).filter { .now < $1.until }
+            var files = (all.removeValue(forKey: address) ?? [:]).filter { $1.counts }
             var reads = files.removeValue(forKey: etag) ?? Reads()
             change(&reads)
-            if files.count >= Limits.openFilesAtAddressMax, let oldest = files.min(by: { $0.1.until < $1.1.until }) {
+            if files.count >= Limits.openFilesAtAddressMax, let oldest = files.min(by: { $0.1.last < $1.1.last }) {
                 files[oldest.key] = nil
             }
-            if reads.unfinished > 0 || reads.ranged != nil { files[etag] = reads }
-            guard !files.isEmpty else { return }
+            files[etag] = reads
             if all.count >= Limits.rememberedJobsMax { all.remove(at: all.startIndex) }
             all[address] = files
         }

@@ -117,9 +117,14 @@ struct S3Door: Sendable {
         guard let file = model.files.file(at: key.path) else { throw missing }
         let modified = Int(version.publishedMilliseconds / 1_000)
         var headers: HTTPHeaders = ["ETag": "\"\(file.sha256)\"", "Last-Modified": UTCTime(seconds: modified).httpDate]
+        let canGoBack = key.word != version.version
+        var isAmbiguous = false
+        if canGoBack, ["if-modified-since", "if-unmodified-since"].contains(where: visit.headers.contains(name:)) {
+            isAmbiguous = try await sharesTime(version, knownAs: key.word, as: caller)
+        }
         // A wrong If-Match comes first, and `WebResponse.file` refuses it.
         if visit.headers.first(name: "if-match").map({ $0 == "*" || $0.contains(file.sha256) }) != false,
-            try Self.isUnchanged(visit.headers, since: modified, canGoBack: key.word != version.version)
+            try Self.isUnchanged(visit.headers, since: modified, canGoBack: canGoBack, isAmbiguous: isAmbiguous)
         {
             return WebResponse(.notModified, headers: headers)
         }
@@ -140,22 +145,37 @@ struct S3Door: Sendable {
         return response
     }
 
+    /// Whether this alias, or `latest`, has meant other files of the same second. A move copies many versions in one.
+    private func sharesTime(_ version: ModelVersion, knownAs word: String, as caller: Store) async throws -> Bool {
+        let twins = try await catalog.everyVersion(of: version.name, as: caller).filter {
+            !$0.isPartial && $0.root != version.root
+                && $0.publishedMilliseconds / 1_000 == version.publishedMilliseconds / 1_000
+        }
+        guard !twins.isEmpty, word != "latest" else { return twins.contains { $0.revision > version.revision } }
+        let named = Set(try await catalog.log(of: version.name, as: caller).filter { $0.alias == word }.map(\.version))
+        return twins.contains { named.contains($0.version) }
+    }
+
     /// Applies the conditions on times. Each counts only without its condition on the ETag (RFC 9110, section 13.2.2).
     ///
-    /// - Parameter canGoBack: an alias can move to an older version, so only the same time shows that it has not moved.
-    private static func isUnchanged(_ headers: HTTPHeaders, since modified: Int, canGoBack: Bool) throws -> Bool {
+    /// - Parameters:
+    ///   - canGoBack: an alias can move to an older version, so only the same time shows that it has not moved.
+    ///   - isAmbiguous: even the same time does not show that.
+    private static func isUnchanged(_ headers: HTTPHeaders, since modified: Int, canGoBack: Bool, isAmbiguous: Bool)
+        throws -> Bool
+    {
         func time(_ name: String, unless stronger: String) -> Int? {
             headers.contains(name: stronger) ? nil : headers.first(name: name).flatMap(UTCTime.init(httpDate:))?.seconds
         }
         // A range of another version would be joined to the bytes that the client has.
         let needsSameTime = canGoBack && headers.contains(name: "range")
         if let limit = time("if-unmodified-since", unless: "if-match"),
-            needsSameTime ? modified != limit : modified > limit
+            needsSameTime ? modified != limit || isAmbiguous : modified > limit
         {
             throw Refusal(.preconditionFailed, "The object has changed since the time in If-Unmodified-Since.")
         }
         guard let known = time("if-modified-since", unless: "if-none-match") else { return false }
-        return canGoBack ? modified == known : modified <= known
+        return canGoBack ? modified == known && !isAmbiguous : modified <= known
     }
 }
 

@@ -44,9 +44,11 @@ extension Limits {
     static let rememberedJobsMax = 10_000
     /// For so long, nobody may resume a download that has got wrong bytes.
     static let doubtTime = Duration.seconds(86_400)
-    /// A client that reads a file in ranges is expected back for so long.
-    static let rangePauseTime = Duration.seconds(600)
-    /// Unfinished downloads are remembered for so many different files at one branch and path.
+    /// A client whose last answer seemed whole is expected back for so long.
+    static let downloadPauseTime = Duration.seconds(600)
+    /// No client resumes an answer of this size, which is that of one TLS record.
+    static let atOnceBytesMax: UInt64 = 16 << 10
+    /// Downloads are remembered for so many different files at one branch and path.
     static let openFilesAtAddressMax = 8
     /// So many of the ranges that were cut are remembered for one file.
     static let doubtedRangesMax = 256

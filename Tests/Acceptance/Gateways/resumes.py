@@ -3,7 +3,9 @@
 from harness.checks import expect, same
 from harness.doors import Gateway, node_door
 from harness.fake_hub import GO_ON, FakeHub
+from harness.hub_commits import commit, inline
 from harness.sites import Local
+from harness.waits import until
 
 from .slow_upstream import LARGE, MIB, NAME, event, imports, is_cut
 
@@ -33,7 +35,8 @@ def test_a_failed_fetch_takes_the_branch_back_but_not_the_download_that_it_has_c
         same(download.read(1000), b"B" * 1000, "the client has got")
         goes_on.set()
         expect(is_cut(download), "the download is complete")
-    expect(b"from its start" in door.get(LARGE, {"Range": "bytes=1000-"}, 412).body, "the refusal names no way")
+    for end in ("", 1999, 2 * MIB - 1):
+        expect(b"from its start" in door.get(LARGE, {"Range": f"bytes=1000-{end}"}, 412).body, "no way is named")
     whole = door.get(LARGE)
     expect(whole.body == b"A" * 2 * MIB, "a new download lacks the whole commit's file")
     door.get(LARGE, {"Range": "bytes=1000-", "If-Range": whole.headers["ETag"]}, 206)
@@ -49,14 +52,42 @@ def test_an_outage_between_two_ranges_mixes_no_commits(world):
     expect(door.get(LARGE).body == b"A" * 50_000, "a new download lacks the whole commit's file")
 
 
-def test_only_an_unfinished_download_of_the_old_file_prevents_a_resume_after_a_push(world):
-    """The new file is shorter than what the client has, and `wget -c` would take 416 for success."""
+def test_the_end_of_an_outage_between_two_ranges_mixes_no_commits(world):
+    hub, store = two_commits(world, 50_000)
+    door = Gateway(store, "--upstream", hub.url, "--upstream-refresh", 0)
+    door.get(LARGE)
+    hub.is_down = True
+    for span in ("0-9", "10-19"):
+        same(door.get(LARGE, {"Range": f"bytes={span}"}, 206).body, b"A" * 10, "a range has")
+    hub.is_down = False
+    door.get(LARGE, {"Range": "bytes=20-29"}, 412)
+
+
+def test_a_push_ends_the_resumes_of_the_old_file_but_no_other_ranges(world):
+    """The end of an answer may be lost in a buffer. `wget -c` would take 416 for success if the new file is shorter."""
     door = node_door(site := world.site())
-    site.publish("m@1", content={"cut": bytes(64 * MIB), "whole": bytes(3 * MIB)})
-    with door.open("GET", "/m/resolve/main/cut") as download:
-        download.read(1000)
-    door.get("/m/resolve/main/whole")
-    site.publish("m@2", content={"cut": b"new", "whole": b"new"})
-    door.get("/m/resolve/main/cut", {"Range": "bytes=1000-"}, 412)
-    same(door.get("/m/resolve/main/cut", {"Range": "bytes=1-2"}, 206).body, b"ew", "a range has")
-    same(door.get("/m/resolve/main/whole", {"Range": "bytes=1-"}, 206).body, b"ew", "the rest has")
+    site.publish("m@1", content={"large": bytes(MIB), "small": b"old"})
+    for name in ("large", "small"):
+        door.get(f"/m/resolve/main/{name}")
+    site.publish("m@2", content={"large": b"new", "small": b"new"})
+    door.get("/m/resolve/main/large", {"Range": "bytes=1000-"}, 412)
+    same(door.get("/m/resolve/main/large", {"Range": "bytes=1-2"}, 206).body, b"ew", "a range has")
+    same(door.get("/m/resolve/main/small", {"Range": "bytes=1-"}, 206).body, b"ew", "the rest has")
+
+
+def test_an_s3_time_proves_nothing_if_the_alias_has_named_two_versions_of_that_second(world):
+    door = node_door(site := world.site())
+
+    def has_twins():
+        name = f"m{next(world.numbers)}"
+        for content in (b"AA", b"BB"):
+            commit(door, name, inline("f", content))
+        times = {door.get(f"/models/{name}@{version}/f").headers["Last-Modified"] for version in (1, 2)}
+        return len(times) == 1 and (name, *times)
+
+    name, time = until("two versions had one second", has_twins, 60)
+    resume = {"Range": "bytes=1-", "If-Unmodified-Since": time}
+    for version, statuses in ((2, (206, 304)), (1, (412, 200))):
+        site("model", "alias", "set", name, "prod", version)
+        for headers, status in zip((resume, {"If-Modified-Since": time}), statuses, strict=True):
+            door.get(f"/models/{name}@prod/f", headers, status)
