@@ -64,6 +64,8 @@ struct DataSets: Sendable {
         let query = visit.query.items.map { "\($0.name.percentEncoded())=\($0.value.percentEncoded())" }.joined(
             separator: "&")
         var asked = HTTPHeaders(Self.askedHeaders.flatMap { name in visit.headers[name].map { (name, $0) } })
+        // A server may ignore several ranges, and a model's download does so too.
+        if asked["Range"].joined(separator: ",").contains(",") { asked.remove(name: "Range") }
         if visit.method == .POST { asked.add(name: "Content-Length", value: "\(body.readableBytes)") }
         // The slashes of a file's path may have come encoded.
         let target =
