@@ -48,18 +48,8 @@ extension HubUploads {
             guard Set(try await catalog.versions(of: new.name, as: new.store).map(Copy.init)) == moved else {
                 throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
             }
-            // The copies would undo a deletion or a retirement. If all are gone, another process has made this move.
-            let left = try await catalog.versions(of: old.name, as: old.store)
-            let hasAliases = Set(versions.flatMap(\.aliases)).isSubset(of: left.flatMap(\.aliases))
-            guard left.isEmpty || hasAliases && moved.isSubset(of: left.map(Copy.init)) else {
-                throw Refusal(
-                    .conflict,
-                    "Something of \(old.name) was deleted or retired during the move, so the move has stopped. "
-                        + "\(new.name) has all versions as they were before. Compare both with: holdfast model list")
-            }
-            // A version that was committed meanwhile stays under the old name.
             guard !versions.isEmpty else { return }
-            let deletion = try await old.store.delete(versions, of: old.name, now: false, force: true)
+            let deletion = try await delete(versions, of: old, copiedTo: new.name)
             // A concurrent move back to the old name may have deleted the copies. Both moves check after deleting, so at
             // least one of them notices, and undeletes its source.
             let held = try await catalog.versions(of: new.name, as: new.store)
@@ -74,6 +64,38 @@ extension HubUploads {
         }.value
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(new.id, at: new.revision) }
+    }
+
+    /// Deletes the versions under the old name, unless their copies would undo a deletion or a retirement.
+    /// A version that was committed meanwhile stays.
+    private func delete(_ versions: [ModelVersion], of old: Author, copiedTo name: String) async throws -> ModelDeletion
+    {
+        var head = try await latest(of: old)?.version
+        while true {
+            let left = try await catalog.versions(of: old.name, as: old.store)
+            guard Set(versions.flatMap(\.aliases)).isSubset(of: left.flatMap(\.aliases)),
+                Set(versions.map(Copy.init)).isSubset(of: left.map(Copy.init))
+            else {
+                throw Refusal(
+                    .conflict,
+                    "Something of \(old.name) was deleted, retired or moved during the move, so the move has stopped. "
+                        + "\(name) has all versions as they were before. Compare both with: holdfast model list")
+            }
+            do throws(HoldfastError) {
+                return try await old.store.delete(
+                    versions, of: old.name, now: false, force: true,
+                    ifLatest: old.home?.keepsBranchesApart == true ? head : nil)
+            } catch {
+                guard error.code == .preconditionFailed else { throw error }
+                let now = try await latest(of: old)?.version
+                guard now != head else { throw error }
+                head = now
+            }
+        }
+    }
+
+    private func latest(of author: Author) async throws -> ModelVersion? {
+        try await author.store.version("latest", of: author.name).flatMap { $0.name == author.name ? $0 : nil }
     }
 
     /// What a version and its copy have in common.
@@ -121,11 +143,8 @@ extension HubUploads {
     ///
     /// - Parameter roots: those of the versions that move, by their names.
     private func copy(_ version: ModelVersion, to target: Author, behind roots: [String: String]) async throws {
-        func latest() async throws -> ModelVersion? {
-            try await target.store.version("latest", of: target.name).flatMap { $0.name == target.name ? $0 : nil }
-        }
         while true {
-            let head = try await latest()
+            let head = try await latest(of: target)
             if let head, roots[head.version] != head.root {
                 throw Refusal(.conflict, "Somebody has published \(head.reference) meanwhile.")
             }
@@ -136,7 +155,7 @@ extension HubUploads {
                     ifLatest: target.home?.keepsBranchesApart == true ? condition : nil)
             } catch let error as HoldfastError where error.code == .preconditionFailed {
                 // A policy refuses with the same code.
-                guard try await latest()?.version != head?.version else { throw error }
+                guard try await latest(of: target)?.version != head?.version else { throw error }
             }
         }
     }

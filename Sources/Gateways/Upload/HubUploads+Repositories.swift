@@ -96,7 +96,11 @@ extension HubUploads {
         let from = Resolver.word(of: start ?? Branch.main)
         let empty = try await newBranches(of: author.name, in: catalog, for: visit, as: author.store)
         guard !empty.contains(branch.name) else { throw exists }
-        var beginsEmpty = empty.contains(from) && (isEmpty || from != Branch.main) || from == Self.emptyCommit
+        var beginsEmpty = from == Self.emptyCommit
+        if empty.contains(from), isEmpty || from != Branch.main {
+            // A push may have taken the name of a branch that had no commit.
+            beginsEmpty = try await author.store.version(from, of: author.name) == nil
+        }
         if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
             beginsEmpty = true
         }

@@ -11,7 +11,7 @@ struct LateChanges {
 
     /// Repeats retirements and changes of aliases under the new name, also those whose copies a forced failover has lost.
     ///
-    /// - Throws: 409 for a deleted version. Its copy stays, because another process may have made the same move.
+    /// - Throws: 409 for a deleted version. Its copy stays: a move never deletes under the new name.
     func carryOver(after deletion: ModelDeletion) async throws {
         let (moved, events) = (Set(versions.map(\.version)), try await old.store.log(of: old.name))
         let gone = try await old.store.storedVersions(of: old.name).filter { moved.contains($0.version) }

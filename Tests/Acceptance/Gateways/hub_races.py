@@ -140,29 +140,26 @@ def test_a_move_overtakes_no_commit_to_the_new_name(world, is_back):
 
 @pytest.mark.parametrize("gone", ["v1", "prod", "main"])
 def test_a_move_that_succeeds_has_undone_no_deletion(world, gone):
-    """The rival deletes a tag or a branch, or erases the model."""
+    """The rival deletes a tag, a branch or the whole model."""
     door, link = node_door(site := world.site()), Rival(site)
     mover = Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token)
-
-    def erase(name):
-        """Once the move has deleted the old name, an erasure concerns only what could be undeleted there."""
-        found = door.get(f"/api/models/{name}", status=None)
-        return site("model", "delete", name, "--now", "--force") if found.status == 200 else found
 
     def prepare(name):
         commit(door, name, inline("f", b"1"))
         if gone == "main":
-            return lambda: erase(name)
+            return lambda: door.request("DELETE", "/api/repos/delete", {"name": name}, status=None)
         route = f"/api/models/{name}/{'tag' if gone == 'v1' else 'branch'}/"
         door.request("POST", route + ("main" if gone == "v1" else gone), {"tag": gone})
         return lambda: door.request("DELETE", route + gone, status=None)
 
     for name, rival, moved in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
-        if rival.status in (0, 200) and moved.status == 200:
+        if rival.status == 200 and moved.status == 200:
             door.get(f"/{name}-new/resolve/{gone}/f", status=404)
 
 
-def test_a_deletion_takes_no_file_from_a_commit_that_is_imported_meanwhile(world):
+@pytest.mark.parametrize("is_whole", [False, True])
+def test_a_deletion_takes_no_file_from_a_commit_that_is_imported_meanwhile(world, is_whole):
+    """It deletes the earlier commit, or the whole model."""
     door, link, hub = node_door(site := world.site()), Rival(site), FakeHub(world)
     files, first = {"README.md": b"1", "w.bin": bytes(20_000), "w.onnx": b"1"}, {}
 
@@ -173,20 +170,26 @@ def test_a_deletion_takes_no_file_from_a_commit_that_is_imported_meanwhile(world
         return lambda: imports(site, hub, "--exclude", "*.onnx", name=name)
 
     def delete(name):
-        return site("model", "delete", f"{name}@{first[name]}", status=None, HOLDFAST_ENDPOINT=link.endpoint)
+        what = name if is_whole else f"{name}@{first[name]}"
+        return site("model", "delete", what, status=None, HOLDFAST_ENDPOINT=link.endpoint)
 
     for name, _, deletion in step_by_step(link, prepare, delete):
         expect(deletion.status == 0 or "Try again" in deletion.text, deletion.text)
-        door.get(f"/{name}/resolve/{hub.branches[name, 'main']}/w.bin")
+        statuses = {door.get(f"/{name}/resolve/{hub.branches[name, 'main']}/{path}", status=None).status
+                    for path in ("README.md", "w.bin")}
+        expect(statuses == {200} or (is_whole and statuses == {404}), f"the import of {name} answers {statuses}")
 
 
 def test_a_branch_can_begin_at_an_empty_branch_after_main_has_got_a_commit(world):
-    door = node_door(world.site())
+    door = node_door(site := world.site())
     door.request("POST", "/api/repos/create", {"name": "org/m"})
     door.request("POST", f"{API}/branch/first", {})
     commit(door, "org/m", inline("f", b"1"))
     door.request("POST", f"{API}/branch/second", {"startingPoint": "first"})
     same(door.get(f"{API}/revision/second").json["siblings"], [], "the files are")
+    site.publish("org/m@first", content={"f": b"2"})
+    door.request("POST", f"{API}/branch/third", {"startingPoint": "first"})
+    same(door.get("/org/m/resolve/third/f").body, b"2", "a branch at a pushed version of that name has")
 
 
 def test_an_upload_does_not_begin_a_model_again_without_its_unchanged_files(world):

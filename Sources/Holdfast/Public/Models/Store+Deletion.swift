@@ -39,7 +39,7 @@ extension Store {
     ) async throws(HoldfastError) -> ModelDeletion {
         var chosen = try await versions(deletedAs: reference, now: now)
         var looked: Revision?
-        if reference.version != nil, chosen.contains(where: \.isSingleFile) {
+        if chosen.contains(where: \.isSingleFile) {
             looked = try await revisionForDeletion(in: reference.name)
             chosen = try await versions(deletedAs: reference, now: now)
         }
@@ -208,9 +208,14 @@ extension Store {
         return try await router.call(SpaceRequests.cost, CostQuestion(groups: groups, isNow: isNow), deadline: deadline)
     }
 
-    /// - Parameter listingsAsAt: single files go only if no listing has changed after this revision.
+    /// The two conditions exclude each other, and need feature version 5.
+    ///
+    /// - Parameters:
+    ///   - listingsAsAt: single files go only if no listing has changed after this revision.
+    ///   - ifLatest: what `main` and `latest` name goes only if `latest` is still this version.
     package func delete(
-        _ models: [ModelVersion], of name: String, now: Bool, force: Bool, listingsAsAt: Revision? = nil
+        _ models: [ModelVersion], of name: String, now: Bool, force: Bool, listingsAsAt: Revision? = nil,
+        ifLatest: String? = nil
     ) async throws(HoldfastError) -> ModelDeletion {
         // The cluster checks each step. This check keeps the first steps from being done when a later one must fail.
         for model in models where !force {
@@ -229,7 +234,9 @@ extension Store {
             ? [versions.filter { !late.contains($0) }, versions.filter(heads.contains), listings] : [versions]
         var changed: [ModelVersion] = []
         for (index, step) in steps.enumerated() {
-            let condition: Deletion.Condition? = index == 0 ? listingsAsAt.map { .listingsAsAt($0) } : nil
+            var condition: Deletion.Condition?
+            if let listingsAsAt, index == 0 { condition = .listingsAsAt(listingsAsAt) }
+            if let ifLatest, steps.count == 1 || index == 1 { condition = .latest(ifLatest) }
             changed += try await change(step, of: name, to: now ? .freed : .deleted, force: force, if: condition)
         }
         return ModelDeletion(
