@@ -42,6 +42,16 @@ struct AliasReplay {
         if case .publish(let own) = branch.models[target], try await store.resolve(target).root != own.root {
             return "The primary has other files under the name \(target)."
         }
+        // A move of the model has taken the alias along. Its copy would undo a rollback under the old name.
+        for (old, step) in branch.aliases
+        where old.version == move.alias && old.name != move.name && step.version == nil {
+            guard branch.models[ModelReference(name: old.name, version: version)] == .delete,
+                let there = try await store.log(of: old.name).first(where: { $0.alias == move.alias }),
+                there.revision > branch.parted, there.version != version
+            else { continue }
+            // This replay may have deleted it there already.
+            if there.version != nil || there.previous != version { return "The primary has changed \(old) meanwhile." }
+        }
         try await store.setAlias(move.alias, of: move.name, to: version, if: condition)
         return nil
     }

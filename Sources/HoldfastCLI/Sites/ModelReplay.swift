@@ -48,10 +48,17 @@ struct ModelReplay {
                 StandardError.line("Skipped the deletion of \(reference), because \(successor.reference) is missing.")
                 continue
             }
+            let used = there.fetchedCommit == nil ? [] : try await commitsFetchedSince(of: there.name)
+            guard !used.contains(there.fetchedCommit) else {
+                StandardError.line("Skipped the deletion of \(reference), because the primary has fetched more of it.")
+                continue
+            }
             // Each partial version of a fetched commit has its own step.
             if there.isSingleFile {
                 let isDeleted = try await global.withStore { store in
-                    try await store.deleteUnlessShared(there) { branch.models[$0.reference] == .delete }
+                    try await store.deleteUnlessShared(there) {
+                        branch.models[$0.reference] == .delete && !used.contains($0.fetchedCommit)
+                    }
                 }
                 guard isDeleted else {
                     StandardError.line("Skipped the deletion of \(reference), because another commit may need it.")
@@ -66,6 +73,13 @@ struct ModelReplay {
         }
     }
 
+    /// The commits of which the primary has kept something since the sites parted.
+    private func commitsFetchedSince(of name: String) async throws -> Set<String?> {
+        let all: [ModelVersion] = try await global.withStore { try await $0.storedVersions(of: name) }
+        let new = all.filter { !$0.isDeleted && $0.revision > branch.parted && branch.models[$0.reference] == nil }
+        return Set(new.filter { $0.fetchedCommit != nil }.map(\.fetchedCommit))
+    }
+
     /// Returns the reason if the primary refuses the version's name, and otherwise nil.
     private func publish(_ model: ModelVersion, _ document: inout ReplayDocument) async throws -> String? {
         let reference = model.reference
@@ -76,10 +90,13 @@ struct ModelReplay {
             return "The primary has changed the tag \(tag) since the failover."
         }
         // A copy would undo what the primary has done to the version under its old name.
-        let source = found.0?.isDeleted == false ? nil : try await sourceOfMove(to: model)
-        if let source, source.isDeleted {
+        let source = try await sourceOfMove(to: model)
+        if let source, source.isDeleted, found.0?.isDeleted != false {
+            // The primary may only have tidied up, so a person must decide.
+            if rescueDirectory == nil { document.modelsLacking.append("\(reference)") }
             return "It was moved from \(source.reference), which the primary has deleted."
         }
+        let isRetired = model.retired || source?.retired == true
         switch found {
         case (nil, _):
             do {
@@ -99,14 +116,12 @@ struct ModelReplay {
                 return error.message
             }
         case (let there?, _):
-            guard model.retired, !there.retired else {
+            guard isRetired, !there.retired else {
                 StandardError.line("Skipped \(reference). The primary has it already.")
                 return nil
             }
         }
-        if model.retired || source?.retired == true {
-            try await global.withStore { store in try await store.retire(reference) }
-        }
+        if isRetired { try await global.withStore { store in try await store.retire(reference) } }
         document.modelsPushed += 1
         return nil
     }

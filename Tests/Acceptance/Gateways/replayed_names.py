@@ -10,7 +10,7 @@ from harness.pairs import await_site, await_standby, follow
 from .slow_upstream import NAME, imports
 
 
-def lose_and_replay(world, shared, lost, meanwhile):
+def lose_and_replay(world, shared, lost, meanwhile, status=0):
     """Calls the first two functions with the old primary, and the last with the new one, which it returns."""
     old, new = world.site(), world.site()
     follow(new, old)
@@ -27,7 +27,7 @@ def lose_and_replay(world, shared, lost, meanwhile):
     await_site(old, "fenced", lambda status: status["role"] == "fenced")
     old("site", "rejoin")
     await_standby(new, old)
-    old("site", "orphans", "replay", "--if-unchanged")
+    old("site", "orphans", "replay", "--if-unchanged", status=status)
     return new
 
 
@@ -53,5 +53,32 @@ def test_a_replayed_move_brings_back_no_version_that_the_primary_has_withdrawn(w
 
     def move(site): node_door(site).request("POST", "/api/repos/move", {"fromRepo": "org/m", "toRepo": "org/n"})
 
-    new = lose_and_replay(world, push, move, lambda site: site("model", verb, "org/m@v2"))
+    new = lose_and_replay(world, push, move, lambda site: site("model", verb, "org/m@v2"),
+                          3 if verb == "delete" else 0)
     same(node_door(new).get("/org/n/resolve/main/f").body, b"v1", "main has")
+
+
+def test_a_replay_undoes_no_later_import_and_no_rollback_under_the_old_name(world):
+    """The import uses the listing that the lost branch has deleted."""
+    hub = FakeHub(world)
+    hub.commit(NAME, {"README.md": b"1", "w.bin": bytes(20_000), "w.onnx": b"1"})
+
+    def shared(site):
+        imports(site, hub, "--include", "README.md")
+        for version in ("v1", "v2"):
+            site.publish(f"team/m@{version}", content={"f": version.encode()})
+        site("model", "alias", "set", "team/m", "prod", "v2")
+
+    def lost(site):
+        site("model", "delete", NAME)
+        node_door(site).request("POST", "/api/repos/move", {"fromRepo": "team/m", "toRepo": "team/n"})
+
+    def meanwhile(site):
+        imports(site, hub, "--exclude", "*.onnx")
+        site("model", "alias", "set", "team/m", "prod", "v1")
+
+    door = node_door(lose_and_replay(world, shared, lost, meanwhile))
+    for path in ("README.md", "w.bin"):
+        door.get(f"/{NAME}/resolve/main/{path}")
+    same(door.get("/team/m/resolve/prod/f").body, b"v1", "prod has")
+    door.get("/team/n/resolve/prod/f", status=404)
