@@ -16,7 +16,8 @@ def issuers(node):
         with socket.create_connection(address(node.endpoint)) as plain, tls().wrap_socket(plain) as secured:
             # Python 3.13 makes this method public.
             return [each.public_bytes() for each in secured._sslobj.get_unverified_chain()[1:]]
-    except (ConnectionError, ssl.SSLEOFError):
+    # Debian 12's Python reports a closed connection by the last of these.
+    except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
         return None
 
 
