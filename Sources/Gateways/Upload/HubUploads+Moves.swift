@@ -49,7 +49,7 @@ extension HubUploads {
                 throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
             }
             guard !versions.isEmpty else { return }
-            let deletion = try await delete(versions, of: old, copiedTo: new.name)
+            let (deletion, lateHead) = try await delete(versions, of: old, copiedTo: new.name)
             // A concurrent move back to the old name may have deleted the copies. Both moves check after deleting, so at
             // least one of them notices, and undeletes its source.
             let held = try await catalog.versions(of: new.name, as: new.store)
@@ -60,7 +60,8 @@ extension HubUploads {
                     .conflict,
                     "\(new.name) has lost versions during the move, so \(old.name) stays. Set its aliases again.")
             }
-            try await LateChanges(versions: versions, held: held, old: old, new: new).carryOver(after: deletion)
+            try await LateChanges(versions: versions, held: held, old: old, new: new).carryOver(
+                after: deletion, lateHead: lateHead)
         }.value
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(new.id, at: new.revision) }
@@ -68,27 +69,38 @@ extension HubUploads {
 
     /// Deletes the versions under the old name, unless their copies would undo a deletion or a retirement.
     /// A version that was committed meanwhile stays.
-    private func delete(_ versions: [ModelVersion], of old: Author, copiedTo name: String) async throws -> ModelDeletion
+    ///
+    /// - Returns: also the latest version, if somebody else has deleted it just before.
+    private func delete(_ versions: [ModelVersion], of old: Author, copiedTo name: String) async throws
+        -> (ModelDeletion, lateHead: String?)
     {
         var head = try await latest(of: old)?.version
+        let left = try await catalog.versions(of: old.name, as: old.store)
+        guard Set(versions.flatMap(\.aliases)).isSubset(of: left.flatMap(\.aliases)),
+            Set(versions.map(Copy.init)).isSubset(of: left.map(Copy.init))
+        else {
+            throw Refusal(
+                .conflict,
+                "Something of \(old.name) was deleted, retired or moved during the move, so the move has stopped. "
+                    + "\(name) has all versions as they were before. Compare both with: holdfast model list")
+        }
+        // A deletion of many versions may be refused halfway, so from here on the move is finished in any case.
+        var lateHead: String?
         while true {
-            let left = try await catalog.versions(of: old.name, as: old.store)
-            guard Set(versions.flatMap(\.aliases)).isSubset(of: left.flatMap(\.aliases)),
-                Set(versions.map(Copy.init)).isSubset(of: left.map(Copy.init))
-            else {
-                throw Refusal(
-                    .conflict,
-                    "Something of \(old.name) was deleted, retired or moved during the move, so the move has stopped. "
-                        + "\(name) has all versions as they were before. Compare both with: holdfast model list")
-            }
             do throws(HoldfastError) {
-                return try await old.store.delete(
+                let deletion = try await old.store.delete(
                     versions, of: old.name, now: false, force: true,
                     ifLatest: old.home?.keepsBranchesApart == true ? head : nil)
+                return (deletion, lateHead)
             } catch {
                 guard error.code == .preconditionFailed else { throw error }
                 let now = try await latest(of: old)?.version
                 guard now != head else { throw error }
+                if lateHead == nil, let own = versions.latest?.version,
+                    try await old.store.version(own, of: old.name)?.isDeleted != false
+                {
+                    lateHead = own
+                }
                 head = now
             }
         }
@@ -129,6 +141,7 @@ extension HubUploads {
                     try await target.store.retire(ModelReference(name: target.name, version: version.version))
                 }
                 for alias in version.aliases { try await copy(alias, naming: version.version, to: target) }
+                if version.aliases.contains(Branch.main) { try await yieldMain(at: version, of: target, behind: roots) }
             }
         } catch  where hasCopied {
             var refusal = Refusal(error)
@@ -158,6 +171,18 @@ extension HubUploads {
                 guard try await latest(of: target)?.version != head?.version else { throw error }
             }
         }
+    }
+
+    /// Takes the copy of the alias `main` back if it hides a commit that has come just before.
+    private func yieldMain(at version: ModelVersion, of target: Author, behind roots: [String: String]) async throws {
+        guard let head = try await latest(of: target), roots[head.version] != head.root else { return }
+        do throws(HoldfastError) {
+            try await target.store.deleteAlias(Branch.main, of: target.name, if: .names(version.version))
+        } catch {
+            // That commit has come after the alias, and has moved it.
+            guard error.code == .preconditionFailed else { throw error }
+        }
+        throw Refusal(.conflict, "Somebody has published \(head.reference) meanwhile.")
     }
 
     private func copy(_ alias: String, naming version: String, to target: Author) async throws {

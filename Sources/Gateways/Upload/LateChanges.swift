@@ -11,8 +11,9 @@ struct LateChanges {
 
     /// Repeats retirements and changes of aliases under the new name, also those whose copies a forced failover has lost.
     ///
+    /// - Parameter lateHead: a version that somebody else is known to have deleted.
     /// - Throws: 409 for a deleted version. Its copy stays: a move never deletes under the new name.
-    func carryOver(after deletion: ModelDeletion) async throws {
+    func carryOver(after deletion: ModelDeletion, lateHead: String?) async throws {
         let (moved, events) = (Set(versions.map(\.version)), try await old.store.log(of: old.name))
         let gone = try await old.store.storedVersions(of: old.name).filter { moved.contains($0.version) }
         let deletions = Dictionary(
@@ -28,7 +29,9 @@ struct LateChanges {
         let ends = Dictionary(gone.map { ($0.version, $0.freedAfterMilliseconds ?? 0) }) { $1 }
         for version in versions.map(\.version) {
             let ownEnd: UInt64 = deletion.freedAfterMilliseconds ?? .max
-            guard deletions[version] ?? 0 < lastCopy || ends[version] ?? 0 < ownEnd else { continue }
+            guard version == lateHead || deletions[version] ?? 0 < lastCopy || ends[version] ?? 0 < ownEnd else {
+                continue
+            }
             throw Refusal(
                 .conflict,
                 "The model has moved, but somebody has deleted \(old.name)@\(version) meanwhile. If its copy must go "

@@ -120,22 +120,45 @@ def rename(door, old, new, status=None):
     return door.request("POST", "/api/repos/move", {"fromRepo": old, "toRepo": new}, status=status)
 
 
-@pytest.mark.parametrize("is_back", [False, True])
-def test_a_move_overtakes_no_commit_to_the_new_name(world, is_back):
-    """A move back to an earlier name undeletes its versions instead of copying them."""
+@pytest.mark.parametrize("kind", ["copy", "back", "alias"])
+def test_a_move_overtakes_no_commit_to_the_new_name(world, kind):
+    """A move back to an earlier name undeletes its versions. The copy of an alias `main` could hide the commit."""
     door, link = node_door(site := world.site()), Rival(site)
     mover = Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token)
 
     def prepare(name):
-        for content in (b"1", b"2"):
-            commit(door, f"{name}-new" if is_back else name, inline("f", content))
-        if is_back:
+        commit(door, f"{name}-new" if kind == "back" else name, inline("f", b"1"))
+        if kind == "back":
             rename(door, f"{name}-new", name, 200)
+        if kind == "alias":
+            site("model", "alias", "set", name, "main", 1)
         return lambda: commit(door, f"{name}-new", inline("g", b"new"), status=None)
 
     for name, rival, _ in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
         if rival.status == 200:
             door.get(f"/{name}-new/resolve/main/g")
+
+
+def test_a_commit_between_the_deletions_of_a_long_move_loses_no_alias(world):
+    """The move deletes 32 versions at a time. The alias has changed after it was copied."""
+    site = world.site()
+    door, link = Gateway(site).acting(site.token), Rival(site)
+    for number in range(1, 35):
+        commit(door, "org/m", inline("f", b"%d" % number))
+    site("model", "alias", "set", "org/m", "prod", 2)
+    steps = [("n/resolve/prod", 200, lambda: site("model", "alias", "set", "org/m", "prod", 3)),
+             ("m/resolve/1", 404, lambda: commit(door, "org/m", inline("g", b"late")))]
+
+    def act():
+        if door.get(f"/org/{steps[0][0]}/f", status=None).status == steps[0][1]:
+            steps.pop(0)[2]()
+        link.left = 1 if steps else 0
+
+    link.left, link.act = 1, act
+    rename(Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token), "org/m", "org/n", 200)
+    same(steps, [], "the steps that were left are")
+    same([door.get(f"/org/{path}").body for path in ("n/resolve/prod/f", "n/resolve/main/f", "m/resolve/main/g")],
+         [b"3", b"34", b"late"], "the files are")
 
 
 @pytest.mark.parametrize("gone", ["v1", "prod", "main"])
