@@ -53,7 +53,7 @@ struct HubDoor: Sendable {
             address.revision == snapshot.commit
             ? nil : ByteBuffer(string: "\(address.name) \(address.revision) \(file.path)").sha256
         if let place { try downloads.check(visit.headers, at: place, for: file, of: snapshot) }
-        let resumed = pullThrough.fetches(resumedBy: asked, of: file)
+        let resumed = pullThrough.fetches(resumedBy: asked, of: file, isWhole: snapshot.version != nil)
         let isDoubted = try await pullThrough.doubts.check(file, of: snapshot, range: asked)
         var headers: HTTPHeaders = ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""]
         // Hub clients download from `Location`, and check only the size. It names the commit, so that a client never

@@ -151,7 +151,9 @@ struct S3Door: Sendable {
             !$0.isPartial && $0.root != version.root
                 && $0.publishedMilliseconds / 1_000 == version.publishedMilliseconds / 1_000
         }
-        guard !twins.isEmpty, word != "latest" else { return twins.contains { $0.revision > version.revision } }
+        guard !twins.isEmpty, word != "latest" else {
+            return twins.contains { $0.revision > version.revision && $0.resolvable.ref == nil }
+        }
         let named = Set(try await catalog.log(of: version.name, as: caller).filter { $0.alias == word }.map(\.version))
         return twins.contains { named.contains($0.version) }
     }

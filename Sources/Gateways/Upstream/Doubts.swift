@@ -13,6 +13,13 @@ final class Doubts: Sendable {
         var ranges: Set<Range<UInt64>> = []
         /// They have got no byte from here on.
         var end: UInt64 = 0
+
+        /// Whether a request looks like the rest of one of these ranges. A client that downloads in fixed pieces asks for
+        /// the whole piece again.
+        func hasRest(_ range: Range<UInt64>, header: String) -> Bool {
+            header.hasSuffix("-")
+                || ranges.contains { $0.lowerBound < range.lowerBound && $0.upperBound == range.upperBound }
+        }
     }
 
     private struct Doubt {
@@ -58,11 +65,7 @@ final class Doubts: Sendable {
             let range = try WebResponse.range(header, of: file.bytes),
             (1...max(doubt.given.end, doubt.resumedEnd)).contains(range.lowerBound)
         else { return false }
-        // A client that downloads in fixed pieces asks for the whole piece again.
-        let isRest = doubt.given.ranges.contains {
-            $0.lowerBound < range.lowerBound && $0.upperBound == range.upperBound
-        }
-        guard isRest || header.hasSuffix("-") else { return false }
+        guard doubt.given.hasRest(range, header: header) else { return false }
         // If somebody else has fetched the file since, nobody checks the part file.
         if let part = doubt.part, try await PartFile.size(at: part) >= doubt.given.end,
             try await (snapshot.openKept ?? snapshot.open)(file, 0..<1) == nil

@@ -105,8 +105,8 @@ final class Fetch: Sendable {
 
     // MARK: Readers
 
-    /// Whether a client that asks from this offset on may have got earlier bytes here.
-    func hasGivenBytes(before offset: UInt64) -> Bool { offset > 0 && offset <= state.value.given.end }
+    /// What the readers have got so far.
+    var given: Doubts.Given { state.value.given }
 
     /// Passes on the rest of a download whose client may have bytes of this fetch, wherever that rest comes from.
     /// Its last byte waits until the fetch has found those bytes right. Keeps (4).

@@ -93,11 +93,17 @@ final class PullThrough: Sendable {
 
     /// The running fetches of this file, under any name, of which a client with this `Range` may have unchecked bytes.
     /// `Doubts` hears of those bytes when a fetch ends, so ask it after this.
-    func fetches(resumedBy header: String?, of file: HubSnapshot.File) -> [Fetch] {
+    ///
+    /// - Parameter isWhole: the request is for a whole version, whose ordinary ranges must not wait for any fetch.
+    func fetches(resumedBy header: String?, of file: HubSnapshot.File, isWhole: Bool) -> [Fetch] {
         // The answer itself refuses a range outside the file.
-        guard let header, let start = (try? WebResponse.range(header, of: file.bytes))?.lowerBound else { return [] }
-        return state.withLock { $0.fetches.values.filter { $0.source.file.etag == file.etag } }
-            .filter { $0.hasGivenBytes(before: start) }
+        guard let header, let range = try? WebResponse.range(header, of: file.bytes), range.lowerBound > 0 else {
+            return []
+        }
+        return state.withLock { $0.fetches.values.filter { $0.source.file.etag == file.etag } }.filter {
+            let given = $0.given
+            return range.lowerBound <= given.end && (!isWhole || given.hasRest(range, header: header))
+        }
     }
 
     /// If the cluster turns out to have lost bytes of the file, this fetches it again and goes on where it was.

@@ -253,9 +253,11 @@ def test_a_resume_ends_only_when_the_running_fetch_is_checked_wherever_the_rest_
     site.publish("org/pushed@1", content={"large.bin": content})
     with contextlib.ExitStack() as stack:
         rests = {(name, end): stack.enter_context(door.open(
-            "GET", f"/{name}/resolve/main/large.bin", headers={"Range": f"bytes=100000-{end - 1}"}))
-            for name in ("org/other", "org/pushed") for end in (100_001, 200_000, 2 * MIB)}
+            "GET", f"/{name}/resolve/main/large.bin", headers={"Range": f"bytes=100000-{end}"}))
+            for name in ("org/other", "org/pushed") for end in ("", 2 * MIB - 1)}
+        header = door.get("/org/pushed/resolve/main/large.bin", {"Range": "bytes=8-107"}, 206).body
+        same(header, content[8:108], "a range that is no rest has")
         goes_on.set()
         for (name, end), rest in rests.items():
-            expect(rest.read() == content[100_000:end] if is_right else is_cut(rest), f"{name} to {end} ends wrongly")
+            expect(rest.read() == content[100_000:] if is_right else is_cut(rest), f"{name} to {end} ends wrongly")
     expect(door.get("/org/pushed/resolve/main/large.bin").body == content, "a new download is wrong")
