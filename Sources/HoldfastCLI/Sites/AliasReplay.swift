@@ -4,6 +4,8 @@ internal import Holdfast
 struct AliasReplay {
     let branch: ReplayPlan.Branch
     let store: Store
+    /// The versions that the replay has not brought.
+    let skipped: [ModelVersion]
 
     func run() async throws(HoldfastError) -> ReplayDocument {
         var document = ReplayDocument()
@@ -34,6 +36,12 @@ struct AliasReplay {
         if let last, last.revision > branch.parted { return "The primary has changed it meanwhile." }
         let condition: ModelAlias.Condition = last?.version.map { .names($0) } ?? .absent
         guard let version = move.version else {
+            // A move has deleted the alias only because its copy was there.
+            if let named = last?.version, branch.models[ModelReference(name: move.name, version: named)] == .delete,
+                let copy = skipped.first(where: { $0.version == named && $0.name != move.name })
+            {
+                return "The primary lacks \(copy.reference)."
+            }
             try await store.deleteAlias(move.alias, of: move.name, if: condition)
             return nil
         }
@@ -41,16 +49,6 @@ struct AliasReplay {
         let target = ModelReference(name: move.name, version: version)
         if case .publish(let own) = branch.models[target], try await store.resolve(target).root != own.root {
             return "The primary has other files under the name \(target)."
-        }
-        // A move of the model has taken the alias along. Its copy would undo a rollback under the old name.
-        for (old, step) in branch.aliases
-        where old.version == move.alias && old.name != move.name && step.version == nil {
-            guard branch.models[ModelReference(name: old.name, version: version)] == .delete,
-                let there = try await store.log(of: old.name).first(where: { $0.alias == move.alias }),
-                there.revision > branch.parted, there.version != version
-            else { continue }
-            // This replay may have deleted it there already.
-            if there.version != nil || there.previous != version { return "The primary has changed \(old) meanwhile." }
         }
         try await store.setAlias(move.alias, of: move.name, to: version, if: condition)
         return nil

@@ -91,10 +91,10 @@ struct ModelReplay {
         }
         // A copy would undo what the primary has done to the version under its old name.
         let source = try await sourceOfMove(to: model)
-        if let source, source.isDeleted, found.0?.isDeleted != false {
-            // The primary may only have tidied up, so a person must decide.
+        if let source, found.0?.isDeleted != false, let change = try await change(to: source) {
+            // Only a person knows what the new name should have now.
             if rescueDirectory == nil { document.modelsLacking.append("\(reference)") }
-            return "It was moved from \(source.reference), which the primary has deleted."
+            return "It was moved from \(source.reference), and the primary has \(change) meanwhile."
         }
         let isRetired = model.retired || source?.retired == true
         switch found {
@@ -127,16 +127,26 @@ struct ModelReplay {
     }
 
     /// If this branch has moved the version from another model: that version as the primary has it now.
+    /// A move keeps the message, and `model copy` does not.
     private func sourceOfMove(to model: ModelVersion) async throws -> ModelVersion? {
         for (old, step) in branch.models where step == .delete && old.version == model.version && old.name != model.name
         {
             let there = try await global.withStore { try await $0.version(model.version, of: old.name) }
-            guard let there, there.reference == old, there.root == model.root else { continue }
+            guard let there, there.reference == old, there.root == model.root, there.message == model.message else {
+                continue
+            }
             // A deletion from before the sites parted says nothing about this copy.
             if there.isDeleted, try await atPrimary(old).1 { continue }
             return there
         }
         return nil
+    }
+
+    /// What the primary has done to the source of a move that the move's copies would undo.
+    private func change(to source: ModelVersion) async throws -> String? {
+        if source.isDeleted { return "deleted that version" }
+        let events: [ModelEvent] = try await global.withStore { try await $0.log(of: source.name) }
+        return events.first { $0.revision > branch.parted && $0.alias != nil }?.alias.map { "changed the alias \($0)" }
     }
 
     /// The primary's version of that name, and whether the primary has left it alone since the sites parted.

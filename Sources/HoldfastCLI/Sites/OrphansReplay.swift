@@ -69,7 +69,10 @@ extension OrphansCommand {
                 // An alias needs its new version, and protects its old one.
                 let models = ModelReplay(branch: branch, global: global, rescueDirectory: saveSkipped)
                 let skipped = try await models.publish(&document)
-                document.add(try await global.withStore { try await AliasReplay(branch: branch, store: $0).run() })
+                document.add(
+                    try await global.withStore {
+                        try await AliasReplay(branch: branch, store: $0, skipped: skipped).run()
+                    })
                 try await models.delete(despite: skipped, &document)
             }
             document.modelsNotFreed = try await warn(of: freed)

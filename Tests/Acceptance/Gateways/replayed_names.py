@@ -67,18 +67,25 @@ def test_a_replay_undoes_no_later_import_and_no_rollback_under_the_old_name(worl
         imports(site, hub, "--include", "README.md")
         for version in ("v1", "v2"):
             site.publish(f"team/m@{version}", content={"f": version.encode()})
-        site("model", "alias", "set", "team/m", "prod", "v2")
+        for alias in ("prod", "staging"):
+            site("model", "alias", "set", "team/m", alias, "v2")
+        site.publish("stage/a@1", content={"f": b"a"})
+        site("model", "retire", "stage/a@1")
 
     def lost(site):
-        site("model", "delete", NAME)
+        site("model", "copy", "stage/a@1", "prod/a@1")
+        for name in (NAME, "stage/a"):
+            site("model", "delete", name)
         node_door(site).request("POST", "/api/repos/move", {"fromRepo": "team/m", "toRepo": "team/n"})
 
     def meanwhile(site):
         imports(site, hub, "--exclude", "*.onnx")
         site("model", "alias", "set", "team/m", "prod", "v1")
 
-    door = node_door(lose_and_replay(world, shared, lost, meanwhile))
+    door = node_door(lose_and_replay(world, shared, lost, meanwhile, status=3))
     for path in ("README.md", "w.bin"):
         door.get(f"/{NAME}/resolve/main/{path}")
     same(door.get("/team/m/resolve/prod/f").body, b"v1", "prod has")
-    door.get("/team/n/resolve/prod/f", status=404)
+    same(door.get("/team/m/resolve/staging/f").body, b"v2", "staging has")
+    door.get("/api/models/team/n", status=404)
+    same(door.get("/prod/a/resolve/main/f").body, b"a", "the copy of a retired version has")
