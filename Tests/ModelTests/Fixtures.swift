@@ -57,6 +57,9 @@ final class MemoryPlane: UploadPlane, ChunkSource {
     struct State {
         var chunks: [ChunkID: [UInt8]] = [:]
         var uploads: [UploadID: [Int: ChunkID]] = [:]
+        /// What was ever added to an upload. When a push begins it again, a request that is under way may arrive before
+        /// its chunk is added again. A node then answers that it lacks the chunk, and holds a send until it is added.
+        var everAdded: [UploadID: [Int: ChunkID]] = [:]
         /// The uploads that were published, each with its answer.
         var closed: [UploadID: ModelVersion] = [:]
         /// Rises each time another site takes over.
@@ -131,6 +134,7 @@ final class MemoryPlane: UploadPlane, ChunkSource {
         try state.withLock { (state) throws(HoldfastError) in
             try state.requireOpen(upload)
             for (index, id) in ids.enumerated() {
+                state.everAdded[upload, default: [:]][firstOrdinal + index] = id
                 let old = state.uploads[upload]?.updateValue(id, forKey: firstOrdinal + index)
                 if let old, old != id { state.faults.append("ordinal \(firstOrdinal + index) got another ID") }
             }
@@ -142,7 +146,9 @@ final class MemoryPlane: UploadPlane, ChunkSource {
             try state.requireOpen(upload)
             return (firstOrdinal..<(firstOrdinal + count)).map { ordinal in
                 guard let id = state.uploads[upload]?[ordinal] else {
-                    state.faults.append("have of ordinal \(ordinal) that was not added")
+                    if state.everAdded[upload]?[ordinal] == nil {
+                        state.faults.append("have of ordinal \(ordinal) that was not added")
+                    }
                     return false
                 }
                 return state.chunks[id] != nil
@@ -153,7 +159,7 @@ final class MemoryPlane: UploadPlane, ChunkSource {
     func send(_ upload: UploadID, ordinal: Int, id: ChunkID, bytes: ByteBuffer) async throws(HoldfastError) {
         let number = try state.withLock { (state) throws(HoldfastError) in
             try state.requireOpen(upload)
-            if state.uploads[upload]?[ordinal] != id { state.faults.append("sent before it was added: \(ordinal)") }
+            if state.everAdded[upload]?[ordinal] != id { state.faults.append("sent before it was added: \(ordinal)") }
             state.sendsInFlight += 1
             state.sendsInFlightPeak = max(state.sendsInFlightPeak, state.sendsInFlight)
             state.sends[id, default: 0] += 1
