@@ -232,7 +232,9 @@ if let directory = Context.environment["HOLDFAST_PORTABLE"] {
         "FoundationInternationalization", "FoundationEssentials", "_FoundationICU", "_FoundationCShims",
         "_FoundationCollections", "swiftSynchronization",
     ]
-    let flags = ["-static-stdlib", "-L\(directory)", "\(directory)/arc4random.o", "-Xclang-linker", "-static-libgcc"]
+    var flags = ["-static-stdlib", "-L\(directory)", "\(directory)/arc4random.o", "-Xclang-linker", "-static-libgcc"]
+    // CI starts the program many thousand times, and relocating it takes a fifth of each start. A release keeps ASLR.
+    if Context.environment["HOLDFAST_TEST_INDEX"] != nil { flags += ["-Xclang-linker", "-no-pie"] }
     for target in package.targets where target.name == "HoldfastCLI" {
         target.linkerSettings = [.unsafeFlags(flags + libraries.map { "-l\($0)" })]
     }
