@@ -62,6 +62,9 @@ extension BackupService {
 
     /// Throws while the cluster waits for its name. A repository that it took over now would not stay its own.
     func requireName() async throws(HoldfastError) {
+        // The first leader names a new cluster a moment after its election.
+        let end = NIODeadline.now() + .seconds(10)
+        while node.state.lineage == nil, node.leads, .now() < end, await node.sleeps(.milliseconds(10)) {}
         try await prepare()
         guard owner == nil else { return }
         throw HoldfastError(
