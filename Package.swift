@@ -233,7 +233,8 @@ if let directory = Context.environment["HOLDFAST_PORTABLE"] {
         "_FoundationCollections", "swiftSynchronization",
     ]
     var flags = ["-static-stdlib", "-L\(directory)", "\(directory)/arc4random.o", "-Xclang-linker", "-static-libgcc"]
-    // CI starts the program many thousand times, and relocating it takes a fifth of each start. A release keeps ASLR.
+    // CI starts the program thousands of times. At a fixed address, each start is about a fifth cheaper.
+    // A release keeps its random address (ASLR).
     if Context.environment["HOLDFAST_TEST_INDEX"] != nil { flags += ["-Xclang-linker", "-no-pie"] }
     for target in package.targets where target.name == "HoldfastCLI" {
         target.linkerSettings = [.unsafeFlags(flags + libraries.map { "-l\($0)" })]

@@ -57,8 +57,8 @@ final class MemoryPlane: UploadPlane, ChunkSource {
     struct State {
         var chunks: [ChunkID: [UInt8]] = [:]
         var uploads: [UploadID: [Int: ChunkID]] = [:]
-        /// What was ever added to an upload. When a push begins it again, a request that is under way may arrive before
-        /// its chunk is added again. A node then answers that it lacks the chunk, and holds a send until it is added.
+        /// The chunks that were ever added to an upload. After a takeover, a push adds them again, and another of its
+        /// requests may arrive first. A real node tolerates that order, so it is no fault here.
         var everAdded: [UploadID: [Int: ChunkID]] = [:]
         /// The uploads that were published, each with its answer.
         var closed: [UploadID: ModelVersion] = [:]

@@ -3,7 +3,7 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
-/// The downloads at a branch that their clients may go on with. The rest must not come from another file.
+/// Remembers recent downloads at branches, so that no client resumes one with the bytes of another file.
 ///
 /// A failed fetch or an outage takes a fetched branch back, just when its clients ask for the rest.
 final class OpenDownloads: Sendable {
@@ -44,8 +44,8 @@ final class OpenDownloads: Sendable {
             guard isResume || isOwnDoing else { continue }
             throw Refusal(
                 .preconditionFailed,
-                "The branch has another '\(file.path)' than when a download of it began. Download the file again from "
-                    + "its start, or name the commit \(snapshot.commit) instead of the branch.")
+                "'\(file.path)' has changed on this branch, so a download cannot be resumed. Download the file again from "
+                    + "its start. To avoid this, ask for the commit \(snapshot.commit) instead of the branch.")
         }
     }
 

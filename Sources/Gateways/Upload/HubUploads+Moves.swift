@@ -67,7 +67,7 @@ extension HubUploads {
         if versions.isEmpty { _ = await newRepositories.add(new.id, at: new.revision) }
     }
 
-    /// Deletes the versions under the old name, unless their copies would undo a deletion or a retirement.
+    /// Deletes the versions under the old name. It refuses if somebody has deleted or retired one during the copying.
     /// A version that was committed meanwhile stays.
     ///
     /// - Returns: also the latest version, if somebody else has deleted it just before.

@@ -4,7 +4,7 @@
 struct IgnoreRules: Sendable {
     private enum Token: Equatable {
         case star
-        /// It ends a part of the pattern. A `/` in brackets does not.
+        /// A slash that separates two parts of the pattern. A slash in brackets is an ordinary byte.
         case slash(isEscaped: Bool)
         /// One byte within these ranges, or outside of them.
         case byte([ClosedRange<UInt8>], isNegated: Bool)

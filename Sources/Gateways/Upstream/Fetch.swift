@@ -108,8 +108,8 @@ final class Fetch: Sendable {
     /// What the readers have got so far.
     var given: Doubts.Given { state.value.given }
 
-    /// Passes on the rest of a download whose client may have bytes of this fetch, wherever that rest comes from.
-    /// Its last byte waits until the fetch has found those bytes right. Keeps (4).
+    /// Passes on a resumed download. Its client may already have unchecked bytes of this fetch.
+    /// So the download gets its last byte only after this fetch has checked the file's hash. Keeps (4).
     func holding(_ source: ByteSource, _ range: Range<UInt64>) -> ByteSource {
         var (position, held) = (range.lowerBound, ByteBuffer?.none)
         var hasBegun = false
@@ -125,7 +125,7 @@ final class Fetch: Sendable {
                 (held, piece) = (piece, first)
             }
             position += UInt64(piece.readableBytes)
-            // If this client leaves too, its next request must count as a resume.
+            // The client may break off again. Noting its position makes its next request wait too.
             if !give(through: position, of: range), case .failure = state.value.outcome {
                 throw Refusal(
                     .serviceUnavailable,

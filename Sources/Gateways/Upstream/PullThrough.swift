@@ -91,12 +91,12 @@ final class PullThrough: Sendable {
 
     // MARK: Files
 
-    /// The running fetches of this file, under any name, of which a client with this `Range` may have unchecked bytes.
-    /// `Doubts` hears of those bytes when a fetch ends, so ask it after this.
+    /// The running fetches of this file that may have given the client unchecked bytes. They may be of any model.
+    /// Call this before `Doubts.check`. A fetch that ends in between is then found by one of the two.
     ///
     /// - Parameter isWhole: the request is for a whole version, whose ordinary ranges must not wait for any fetch.
     func fetches(resumedBy header: String?, of file: HubSnapshot.File, isWhole: Bool) -> [Fetch] {
-        // The answer itself refuses a range outside the file.
+        // `WebResponse.file` reports a range outside the file, so this function ignores that error.
         guard let header, let range = try? WebResponse.range(header, of: file.bytes), range.lowerBound > 0 else {
             return []
         }

@@ -1,6 +1,6 @@
 /// The command that deletes, undeletes, frees or retires versions of one model: all of them, or none.
 package struct Deletion: Sendable, Hashable {
-    /// What the sender has relied on. The command fails if it does not hold.
+    /// A condition that the state machine checks first. If it is false, the command changes nothing.
     package enum Condition: Sendable, Hashable {
         /// `latest` names this version. Empty if there must be none.
         case latest(String)

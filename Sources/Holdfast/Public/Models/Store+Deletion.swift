@@ -48,7 +48,7 @@ extension Store {
 
     /// Deletes a single file of fetched commits, unless a commit that stays has no whole version, and may need it.
     ///
-    /// - Parameter isGoing: whether the caller deletes this version too.
+    /// - Parameter isGoing: returns true for each other version that the caller is about to delete.
     /// - Returns: whether the file is deleted.
     package func deleteUnlessShared(_ file: ModelVersion, isGoing: (ModelVersion) -> Bool) async throws(HoldfastError)
         -> Bool
@@ -269,7 +269,7 @@ extension ModelVersion {
 }
 
 extension [ModelVersion] {
-    /// Whether some commit has a listing among these, but no whole version.
+    /// Whether these versions include a commit that is only partly fetched.
     fileprivate var haveOnlyPartsOfCommit: Bool {
         let wholes = Set(filter(\.isFetched).map(\.fetchedCommit))
         return contains { $0.fetched?.revision != nil && !wholes.contains($0.fetchedCommit) }
