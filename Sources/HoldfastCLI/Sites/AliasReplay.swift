@@ -69,6 +69,9 @@ struct AliasReplay {
         let last = try await store.log(of: move.name).first { $0.alias == move.alias }
         if last?.version == move.version { return "The primary has it in this state already." }
         if let last, last.revision > branch.parted { return "The primary has changed it meanwhile." }
+        if branch.overruled.contains(ModelReference(name: move.name, version: move.alias)) {
+            return "This site has changed it again before a later failover."
+        }
         // Without that alias, `main` is `latest`.
         if move.alias == Resolver.main, last?.version == nil,
             let new = try await branch.newLatest(of: move.name, at: store)

@@ -14,13 +14,14 @@ extension ModelReplay {
         let hasChanged = all.filter(isOfMain).contains { version in
             if isRetiredByPrimary(version) { return true }
             guard changed.contains(version.version) else { return false }
-            if version.isDeleted { return true }
+            if version.isDeleted { return !deleted.contains(version.reference) }
             if case .publish(let own) = branch.models[version.reference], own.root == version.root { return false }
             // Any reader can cause a fetch.
             return !version.isFetched
         }
-        let lacksOne = skipped.contains { $0.name == name && isOfMain($0) }
-        return (all.latest?.reference, try await hasUnpinnedMain(of: name) || hasChanged || lacksOne)
+        let lacksOne = skipped.contains { $0.name == name && isOfMain($0) && !$0.retired }
+        let isOverruled = branch.overruled.contains { $0.name == name }
+        return (all.latest?.reference, try await hasUnpinnedMain(of: name) || hasChanged || lacksOne || isOverruled)
     }
 
     /// The primary's latest version, and those that would come before it if the primary had not deleted or retired them
@@ -30,9 +31,9 @@ extension ModelReplay {
             (try await $0.everyVersion(of: name), try await $0.log(of: name))
         }
         let deleted = Set(events.filter { $0.kind == .deleted && $0.revision > branch.parted }.map(\.version))
-        let latest = all.latest
-        // The versions come in the order of their names. Any fetched commit may have been the latest.
-        let rivals = latest?.isFetched == false ? all.drop { $0 != latest }.filter { !$0.isFetched } : all
+        let latest = all.adding(assumed.filter { $0.name == name }).latest
+        // Any fetched commit may have been the latest.
+        let rivals = all.filter { latest?.isFetched != false || !$0.isFetched && $0.outranks(latest) }
         let withdrawn = rivals.filter {
             guard !$0.isPartial, $0.resolvable.ref == nil else { return false }
             return $0.isDeleted ? deleted.contains($0.version) : isRetiredByPrimary($0)
@@ -65,20 +66,10 @@ extension ModelReplay {
         return latest.map { .names($0.version) } ?? .absent
     }
 
-    /// The version that was `latest` here instead of this one, if the primary will not take it.
-    private func blockedSuccessor(of model: ModelVersion) async throws -> ModelReference? {
-        var own: [ModelVersion] = []
-        for case .publish(let each) in branch.models.values where each.name == model.name { own.append(each) }
-        guard let last = own.latest, last != model else { return nil }
-        let taken = try await global.withStore { try await $0.version(last.version, of: last.name) }
-        if let taken {
-            guard taken.reference == last.reference, taken.root == last.root, taken.resolvable.ref == nil else {
-                return last.reference
-            }
-            guard taken.isDeleted else { return nil }
-            guard try await atPrimary(last.reference).1 else { return last.reference }
-        }
-        return try await displacement(by: last) == nil ? nil : last.reference
+    /// The primary's latest version.
+    func latest(of name: String, without gone: ModelReference? = nil) async throws -> ModelVersion? {
+        let all: [ModelVersion] = try await global.withStore { try await $0.everyVersion(of: name) }
+        return all.filter { $0.reference != gone }.latest
     }
 
     /// How this version would undo what the primary has published or withdrawn; nil if it would not.
@@ -108,21 +99,23 @@ extension ModelReplay {
             try await global.withStore({ try await $0.version(Resolver.main, of: model.name) }) == nil,
             [try await withdrawals(of: model.name).latest, model].compactMap({ $0 }).latest == model
         {
-            return "The alias main has hidden it here, and the primary has no such alias."
+            return "It would become main, but another version was main here."
         }
         // The replay skips an alias `main` that would hide a new version, so that alias does not hide this one either.
-        let wasPinned = branch.aliases[ModelReference(name: model.name, version: Resolver.main)]?.version != nil
+        let wasPinned = branch.main(of: model.name) != nil
         if let new = try await global.withStore({ try await branch.newLatest(of: model.name, at: $0) }),
             [new, model].latest == model, isCommit(new) || isCommit(model) || wasPinned
         {
             return "It would replace \(new.reference) as the latest version, which is newer."
         }
         let (latest, withdrawn) = try await withdrawals(of: model.name)
-        if let latest, !wasPinned, [latest, model].latest == model, let last = try await blockedSuccessor(of: model) {
-            return "It would replace \(latest.reference) as the latest version, and its successor \(last) is skipped."
+        if model.outranks(latest), let higher = withdrawn.first(where: { $0.outranks(model) && wasLiveHere($0) }) {
+            return "It would become the latest version only because the primary has withdrawn \(higher.reference)."
         }
         guard isCommit(model) else { return nil }
-        if let earlier = skipped.last(where: { $0.name == model.name && $0.resolvable.ref == nil && !$0.isFetched }) {
+        if let earlier = skipped.last(where: {
+            $0.name == model.name && $0.resolvable.ref == nil && !$0.isFetched && !$0.retired
+        }) {
             return "It follows \(earlier.reference), which was skipped."
         }
         for version in withdrawn where !version.isFetched {
@@ -134,6 +127,15 @@ extension ModelReplay {
             }
         }
         return nil
+    }
+
+    /// Whether this site had the primary's version in the end, neither deleted nor retired.
+    private func wasLiveHere(_ version: ModelVersion) -> Bool {
+        switch branch.models[version.reference] {
+        case .publish(let own): own.root == version.root && !own.retired
+        case .delete: false
+        case nil: version.revision <= branch.parted
+        }
     }
 
     /// A commit or a tag has files of its parent, so it must not follow a skipped or withdrawn version.
@@ -223,7 +225,7 @@ extension ModelReplay {
         if isRetiredByPrimary(source) { return "retired that version" }
         let events: [ModelEvent] = try await global.withStore { try await $0.log(of: source.name) }
         // The replay may have set `main` already.
-        let main = branch.aliases[ModelReference(name: source.name, version: Resolver.main)]?.version
+        let main = branch.main(of: source.name)
         return events.first {
             let isOwn = $0.alias == Resolver.main && main != nil && $0.version == main
             return $0.revision > branch.parted && $0.alias != nil && !isOwn
@@ -238,7 +240,7 @@ extension ModelReplay {
             let isChanged = try await store.log(of: reference.name).contains {
                 $0.revision > branch.parted && $0.alias == nil && $0.version == reference.version
             }
-            return (there, !isChanged)
+            return (there, !isChanged && !branch.overruled.contains(reference))
         }
     }
 

@@ -6,15 +6,14 @@ extension ModelReplay {
     /// Repeats the deletions and retirements, except those that may have relied on a skipped version.
     ///
     /// - Parameter deletingMain: repeats the deletions of aliases `main`. Until then, they hide what is `latest`.
-    func delete(_ document: inout ReplayDocument, deletingMain: () async throws -> ReplayDocument) async throws {
+    mutating func delete(_ document: inout ReplayDocument, deletingMain: () async throws -> ReplayDocument) async throws
+    {
         let going = dueRetirements.union(branch.models.filter { $1 == .delete }.keys)
         let references = going.sorted { "\($0)" < "\($1)" }
-        // This comes first, because the replay's own deletions look like the primary's.
-        var (heads, targets, pinned) = (Set<ModelReference?>(), Set<ModelReference?>(), Set<ModelReference?>())
+        var (heads, pinned) = (Set<ModelReference?>(), Set<ModelReference?>())
         for name in Set(references.map(\.name)) {
-            let (latest, isContested) = try await head(of: name)
-            heads.insert(latest)
-            if isContested { targets.insert(latest) }
+            heads.insert(try await latest(of: name)?.reference)
+            try await warnIfNeverPushed(name)
             let main = try await global.withStore { try await $0.version(Resolver.main, of: name)?.reference }
             if let main, branch.models[main] == .delete { pinned.insert(main) }
         }
@@ -28,31 +27,41 @@ extension ModelReplay {
         for isPinned in [false, true] {
             if isPinned { document.add(try await deletingMain()) }
             for reference in ordered where pinned.contains(reference) == isPinned {
-                var isNeeded = targets.contains(reference)
-                if heads.contains(reference), let next = try await latest(without: reference),
+                let (head, isContested) = try await head(of: reference.name)  // Keeps (2).
+                var isNeeded = head == reference && isContested
+                if head == reference, let next = try await latest(of: reference.name, without: reference)?.reference,
                     going.contains(next), !pinned.contains(next)
                 {
                     isNeeded = true
                 }
                 if !dueRetirements.contains(reference) {
-                    try await delete(reference, isNeeded: isNeeded, &document)
-                } else if try await !atPrimary(reference).1 && heads.contains(reference) || isNeeded {
+                    try await delete(reference, isNeeded: isNeeded, head: head, &document)
+                } else if try await !atPrimary(reference).1 && head == reference || isNeeded {
                     document.leave(reference, undone: "retire")
                 } else {
                     try await global.withStore { try await $0.retire(reference) }
+                    retired.insert(reference)
                     document.modelsPushed += 1
                 }
             }
         }
     }
 
-    private func latest(without reference: ModelReference) async throws -> ModelReference? {
-        let all: [ModelVersion] = try await global.withStore { try await $0.everyVersion(of: reference.name) }
-        return all.filter { $0.reference != reference }.latest?.reference
+    /// A model that this site has pushed and deleted leaves no trace at the primary.
+    private func warnIfNeverPushed(_ name: String) async throws {
+        guard branch.firsts.contains(where: { $0.name == name && $1.fetched == nil }),
+            try await !global.withStore({ try await $0.home(of: name).wasPushed })
+        else { return }
+        StandardError.line(
+            "WARNING: The primary does not know that \(name) was pushed, so a gateway may ask its upstream for that name. "
+                + "To prevent that, push any file under that name, and delete it.")
     }
 
     /// - Parameter isNeeded: true if the deletion could make the wrong version `latest`. The version then stays.
-    private func delete(_ reference: ModelReference, isNeeded: Bool, _ document: inout ReplayDocument) async throws {
+    /// - Parameter head: the latest version when that was decided.
+    private mutating func delete(
+        _ reference: ModelReference, isNeeded: Bool, head: ModelReference?, _ document: inout ReplayDocument
+    ) async throws {
         document.models += 1
         let found = try await atPrimary(reference)
         guard case (let there?, true) = found, !there.isDeleted else {
@@ -68,8 +77,10 @@ extension ModelReplay {
         // `push --keep` deletes a version because a newer one is there, and a renaming because a copy is.
         // A skipped tag holds back only its own versions.
         if let successor = skipped.first(where: {
-            $0.name == there.name && [nil, there.resolvable.tag].contains($0.resolvable.tag) || $0.root == there.root
+            $0.name == there.name && !$0.retired && [nil, there.resolvable.tag].contains($0.resolvable.tag)
+                || $0.root == there.root
         }) {
+            if head == reference, successor.name == there.name { document.modelsUndecided.append("\(reference)") }
             return skip(because: "\(successor.reference) is missing")
         }
         if let alias = there.aliases.first {
@@ -81,15 +92,25 @@ extension ModelReplay {
         if used.contains(there.fetchedCommit) { return skip(because: "the primary has fetched more of it") }
         // Each partial version of a fetched commit has its own step.
         if there.isSingleFile {
-            let isDeleted = try await global.withStore { store in
+            let isDeleted = try await global.withStore { [branch] store in
                 try await store.deleteUnlessShared(there) {
                     branch.models[$0.reference] == .delete && !used.contains($0.fetchedCommit)
                 }
             }
             guard isDeleted else { return skip(because: "another commit may need it") }
         } else {
-            _ = try await global.withStore { try await $0.delete([there], of: there.name, now: false, force: false) }
+            do {
+                _ = try await global.withStore { store in
+                    let checks = try await store.home(of: there.name).keepsBranchesApart && there.fetchedCommit == nil
+                    return try await store.delete(
+                        [there], of: there.name, now: false, force: false, ifLatest: checks ? head?.version : nil)
+                }
+            } catch let error as HoldfastError where error.code == .preconditionFailed {
+                StandardError.line(error.message)
+                return document.leave(reference, undone: "delete")
+            }
         }
+        deleted.insert(reference)
         document.modelsPushed += 1
     }
 }

@@ -2,17 +2,32 @@ internal import Primitives
 internal import Holdfast
 
 /// Repeats the last change of each version of one branch at the primary.
+///
+/// Invariants:
+/// 1. A version becomes `latest` only on the way to the version that this site had chosen. If the replay ends
+///    anywhere else, the model is undecided.
+/// 2. The replay looks at the primary again just before each write.
 struct ModelReplay {
+    /// Why a version is skipped.
+    struct Obstacle {
+        var reason: String
+        /// Whether the replay fails unless it saves the version's files.
+        var needsRescue = true
+    }
+
     let branch: ReplayPlan.Branch
     let global: GlobalOptions
     /// Gets the versions whose names are taken.
     let rescueDirectory: String?
-    /// The versions that this run has retired. They are no withdrawals of the primary.
-    private(set) var retired: Set<ModelReference> = []
+    /// The versions that this run has retired or deleted. They are no withdrawals of the primary.
+    var retired: Set<ModelReference> = []
+    var deleted: Set<ModelReference> = []
     /// The versions that the primary has, and that are retired together with the deletions.
     private(set) var dueRetirements: Set<ModelReference> = []
     /// The versions that this run has not brought.
     private(set) var skipped: [ModelVersion] = []
+    /// In a dry run, the versions that would have arrived by now.
+    private(set) var assumed: [ModelVersion] = []
     /// `Branch.behindMain`.
     let hidden: Set<ModelReference>
 
@@ -25,22 +40,26 @@ struct ModelReplay {
     ///
     /// - Parameter behindMain: takes only the versions of `Branch.behindMain`, or else all others.
     mutating func publish(behindMain: Bool, _ document: inout ReplayDocument) async throws {
-        var models: [ModelVersion] = []
-        for case .publish(let model) in branch.models.values where hidden.contains(model.reference) == behindMain {
-            models.append(model)
+        let models = branch.published.filter { hidden.contains($0.reference) == behindMain }
+        // A dry run finds the models whose chosen version will not arrive. Keeps (1).
+        var trial = self
+        for model in models {
+            if try await trial.isBlocked(model) { trial.skipped.append(model) } else { trial.assumed.append(model) }
         }
-        // A parent comes before its children, also if it was retired or undeleted after them.
-        let firsts = branch.firsts
-        func place(_ model: ModelVersion) -> (Revision, String) {
-            ((firsts[model.reference] ?? model).revision, model.version)
-        }
-        for model in models.sorted(by: { place($0) < place($1) }) {
+        let missing = branch.choices(among: trial.skipped)
+        for model in models {
             document.models += 1
             let expected = try await condition(forPushing: model)
             do {
-                guard let obstacle = try await publish(model, ifLatest: expected, &document) else { continue }
+                var found = try await obstacle(to: model)
+                if found == nil, let choice = missing[model.name] {
+                    found = try await obstacle(to: model, without: choice)
+                }
+                if found == nil { found = try await bring(model, ifLatest: expected, &document) }
+                guard let found else { continue }
                 document.modelsSkipped.append("\(model.reference)")
-                try await rescue(model, because: obstacle)
+                try await rescue(model, because: found.reason)
+                if found.needsRescue, rescueDirectory == nil { document.modelsLacking.append("\(model.reference)") }
             } catch let error as HoldfastError where error.code == .notFound {
                 document.modelsLacking.append("\(model.reference)")
                 StandardError.line("Skipped \(model.reference). \(error.message)")
@@ -54,61 +73,44 @@ struct ModelReplay {
         }
     }
 
-    /// Returns the reason if the primary refuses the version's name, and otherwise nil.
-    private mutating func publish(
+    /// Keeps (1) if a chosen version has failed after its predecessors had arrived.
+    ///
+    /// - Parameter before: what `latest` named before the replay, by the model.
+    func reportUnchosenVersions(since before: [String: String], _ document: inout ReplayDocument) async throws {
+        for (name, choice) in branch.choices(among: skipped) {
+            guard let latest = try await latest(of: name), latest.version != before[name], latest.reference != choice,
+                case .publish(let own) = branch.models[latest.reference], own.root == latest.root
+            else { continue }
+            document.modelsUndecided.append("\(latest.reference)")
+            StandardError.line("\(latest.reference) is the latest version only because \(choice) was skipped.")
+        }
+    }
+
+    /// Pushes or undeletes a version. Returns the reason if the primary refuses its name.
+    private mutating func bring(
         _ model: ModelVersion, ifLatest condition: ModelAlias.Condition?, _ document: inout ReplayDocument
-    ) async throws -> String? {
+    ) async throws -> Obstacle? {
         let reference = model.reference
-        let found = try await atPrimary(reference)
-        if found.0?.isDeleted != false, found.0?.root ?? model.root == model.root, let tag = model.resolvable.tag,
-            try await hasChanged(tag, of: model.name)
-        {
-            return "The primary has changed the tag \(tag) since the failover."
-        }
-        // A copy would undo what the primary has done to the version under its old name.
-        let source = try await sourceOfMove(to: model)
-        if let source, found.0?.isDeleted != false, let change = try await change(to: source, movedTo: model.name) {
-            // Only a person knows what the new name should have now.
-            if rescueDirectory == nil { document.modelsLacking.append("\(reference)") }
-            return "It was moved from \(source.reference), and the primary has \(change) meanwhile."
-        }
-        if found.0.map({ $0.isDeleted && $0.root == model.root && found.1 }) ?? true,
-            let obstacle = try await displacement(by: model)
-        {
-            if rescueDirectory == nil, model.fetchedCommit == nil { document.modelsLacking.append("\(reference)") }
-            return obstacle
-        }
-        switch found {
-        case (nil, _):
-            do {
-                try await replacingTag(with: model, &document) { try await push(model, ifLatest: condition) }
-            } catch let error as HoldfastError where error.code == .alreadyExists {
-                if rescueDirectory == nil { document.modelsLacking.append("\(reference)") }
-                return error.message
-            }
-        case (let there?, _) where there.root != model.root: return "The primary has other files under that name."
-        case (let there?, _) where !model.isFetched && there.resolvable.ref != nil && model.resolvable.ref == nil:
-            if rescueDirectory == nil { document.modelsLacking.append("\(reference)") }
-            return "The primary has it only as a tag or on a branch, so it is never the latest version."
-        case (let there?, let isUnchanged) where there.isDeleted:
-            guard isUnchanged else { return "The primary has deleted it meanwhile." }
-            do {
-                try await replacingTag(with: model, &document) {
-                    try await global.withStore { (store) async throws -> Void in
-                        if condition != nil { return try await store.undelete(there, ifLatest: condition) }
-                        try await store.undeleteModel(reference)
-                    }
-                }
-            } catch let error as HoldfastError where error.code == .alreadyExists {
-                return error.message
-            }
-        case (let there?, _):
-            guard model.retired, !there.retired else {
+        let (there, isUnchanged) = try await atPrimary(reference)
+        if let obstacle = Self.obstacle(to: model, in: there, isUnchanged: isUnchanged) { return obstacle }
+        if let there, !there.isDeleted {
+            if model.retired, !there.retired {
+                dueRetirements.insert(reference)
+            } else {
                 StandardError.line("Skipped \(reference). The primary has it already.")
-                return nil
             }
-            dueRetirements.insert(reference)
             return nil
+        }
+        do {
+            try await replacingTag(with: model, &document) {
+                guard let there else { return try await push(model, ifLatest: condition) }
+                try await global.withStore { (store) async throws -> Void in
+                    if condition != nil { return try await store.undelete(there, ifLatest: condition) }
+                    try await store.undeleteModel(reference)
+                }
+            }
+        } catch let error as HoldfastError where error.code == .alreadyExists {
+            return Obstacle(reason: error.message, needsRescue: there == nil)
         }
         if model.retired {
             try await global.withStore { store in try await store.retire(reference) }

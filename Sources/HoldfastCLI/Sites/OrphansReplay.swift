@@ -68,7 +68,7 @@ extension OrphansCommand {
                     try await global.withStore { store in
                         try await KeyReplay(branch: branch, later: later, store: store).run()
                     })
-                try await replayModels(of: branch, &document)
+                try await replayModels(of: branch, latest: before, &document)
             }
             let after = try await latest(of: names)
             for name in names.sorted() where after[name] != before[name] {
@@ -97,7 +97,9 @@ extension OrphansCommand {
 
         /// Pushes versions, then moves aliases, then deletes. An alias can name only a version that exists, and it
         /// blocks the deletion of that version.
-        private func replayModels(of branch: ReplayPlan.Branch, _ document: inout ReplayDocument) async throws {
+        private func replayModels(
+            of branch: ReplayPlan.Branch, latest: [String: String], _ document: inout ReplayDocument
+        ) async throws {
             func aliases(_ part: AliasReplay.Part, after models: ModelReplay) async throws -> ReplayDocument {
                 try await global.withStore { try await AliasReplay(models: models, store: $0).run(part) }
             }
@@ -107,6 +109,7 @@ extension OrphansCommand {
             try await models.publish(behindMain: true, &document)
             document.add(try await aliases(.others, after: models))
             try await models.delete(&document) { [models] in try await aliases(.deletingMain, after: models) }
+            try await models.reportUnchosenVersions(since: latest, &document)
         }
 
         private func show(_ document: ReplayDocument) {

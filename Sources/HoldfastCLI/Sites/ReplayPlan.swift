@@ -33,23 +33,55 @@ struct ReplayPlan {
         fileprivate(set) var firsts: [ModelReference: ModelVersion] = [:]
         /// The last change of each alias.
         fileprivate(set) var aliases: [ModelReference: SiteOrphan.AliasMove] = [:]
+        /// The versions and aliases that a later branch has changed. Its word counts, also if it leaves no trace at the
+        /// primary.
+        fileprivate(set) var overruled: Set<ModelReference> = []
+        /// The models whose alias `main` this branch has set at any time.
+        private var pinned: Set<String> = []
 
         /// Whether this branch changed a key.
         func decides(_ key: Key) -> Bool { keys[key] != nil || cleared.contains { $0.contains(key) } }
 
-        /// The pushed versions that must wait for this branch's alias `main`, because it may have hidden them.
-        /// These are all of such a model, except the alias's own version and its ancestors.
+        /// The versions to bring. A parent comes before its children, also if it was retired or undeleted after them.
+        var published: [ModelVersion] {
+            func place(_ model: ModelVersion) -> (Revision, String) {
+                ((firsts[model.reference] ?? model).revision, model.version)
+            }
+            return models.values.compactMap { if case .publish(let model) = $0 { model } else { nil } }
+                .sorted { place($0) < place($1) }
+        }
+
+        /// By the model, that one of these versions which was `main` or `latest` here in the end.
+        func choices(among versions: [ModelVersion]) -> [String: ModelReference] {
+            let (all, asked) = (Dictionary(grouping: published, by: \.name), Set(versions.map(\.reference)))
+            return all.compactMapValues { own in
+                (own.filter { $0.version == main(of: $0.name) } + [own.latest].compactMap { $0 })
+                    .map(\.reference).first(where: asked.contains)
+            }
+        }
+
+        /// The pushed versions that must wait for this branch's last `main`, because they may never have been `main`
+        /// themselves. These are all of such a model, except that version and its ancestors.
         var behindMain: Set<ModelReference> {
-            var (names, shown) = (Set<String>(), Set<ModelReference>())
-            for move in aliases.values where move.alias == Resolver.main && move.version != nil {
-                names.insert(move.name)
-                var next = ModelReference(name: move.name, version: move.version)
+            var (names, leaders) = (pinned, [String: ModelVersion]())
+            for model in firsts.values.sorted(by: { $0.revision < $1.revision }) where [model].latest != nil {
+                let leader = [leaders[model.name] ?? model, model].latest ?? model
+                leaders[model.name] = leader
+                // A higher version has hidden this one, and will not hide it at the primary.
+                if leader != model, models[leader.reference] != .publish(leader) { names.insert(model.name) }
+            }
+            var shown = Set<ModelReference>()
+            for (name, own) in Dictionary(grouping: published, by: \.name) where names.contains(name) {
+                var next = ModelReference(name: name, version: main(of: name) ?? own.latest?.version)
                 while let model = firsts[next], shown.insert(next).inserted {
                     next.version = model.labels[Resolver.parentLabel]
                 }
             }
             return Set(firsts.filter { names.contains($0.name) && $1.fetchedCommit == nil }.keys).subtracting(shown)
         }
+
+        /// Where this branch has left the alias `main`; nil if it has not set it, or has deleted it.
+        func main(of name: String) -> String? { aliases[ModelReference(name: name, version: Resolver.main)]?.version }
 
         /// The primary's latest version, if it was published or undeleted since the sites parted, and not by this branch.
         /// Fetched versions are ignored, because any reader can cause a fetch.
@@ -80,6 +112,7 @@ struct ReplayPlan {
                 case .alias(let move):
                     let reference = ModelReference(name: move.name, version: move.alias)
                     if aliases[reference] == nil { aliases[reference] = move }
+                    if move.alias == Resolver.main, move.version != nil { pinned.insert(move.name) }
                 // See `AccessReplay`.
                 case .token, .role, .rule: break
                 }
@@ -113,5 +146,9 @@ struct ReplayPlan {
         if branches.last?.parted != newest.revision { branches.append(Branch()) }
         for orphan in orphans.reversed() { branches[branches.count - 1].take(orphan) }
         orphans = []
+        let last = branches[branches.count - 1]
+        for place in branches.indices.dropLast() {
+            branches[place].overruled.formUnion(Array(last.models.keys) + last.aliases.keys)
+        }
     }
 }

@@ -11,12 +11,15 @@ from harness.pairs import await_site, await_standby, follow
 from .slow_upstream import NAME, imports
 
 
-def lose_and_replay(world, shared, lost, meanwhile, status=0, says="", options=()):
-    """Calls the first two functions with the old primary, and the last with the new one, which it returns."""
+def pair(world):
     old, new = world.site(), world.site()
     follow(new, old)
     new.token = old.token
-    shared(old)
+    return old, new
+
+
+def lose(old, new, lost, meanwhile):
+    """Makes orphans of what `lost` does at the old primary, and calls `meanwhile` with the new one."""
     await_standby(old, new)
     new.kill_all()
     lost(old)
@@ -28,6 +31,13 @@ def lose_and_replay(world, shared, lost, meanwhile, status=0, says="", options=(
     await_site(old, "fenced", lambda status: status["role"] == "fenced")
     old("site", "rejoin")
     await_standby(new, old)
+
+
+def lose_and_replay(world, shared, lost, meanwhile, status=0, says="", options=()):
+    """Calls the first two functions with the old primary, and the last with the new one, which it returns."""
+    old, new = pair(world)
+    shared(old)
+    lose(old, new, lost, meanwhile)
     old("site", "orphans", "replay", "--if-unchanged", *options, status=status, says=says)
     return new
 
@@ -248,7 +258,8 @@ def test_a_withdrawal_counts_behind_deleted_and_retired_parents_and_behind_a_mov
             commit(node_door(site), f"t/{name}", inline("w", b"fixed"))
         move(site, "there")
 
-    door = node_door(lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/there2@2"]', ["--json"]))
+    undecided = '"modelsUndecided":["t/here2@1","t/there2@2"]'
+    door = node_door(lose_and_replay(world, shared, lost, meanwhile, 3, undecided, ["--json"]))
     same([door.get(f"/t/{name}/resolve/{word}/w").body for name, word in
           (("delete", "prod"), ("retire", "prod"), ("here2", "main"))], [b"1"] * 3, "the branches have")
 

@@ -1,0 +1,86 @@
+"""A replay ends at a version that one of the sites has chosen, and shows no other on its way."""
+
+import signal
+
+from harness.checks import expect, same
+from harness.doors import node_door
+from harness.hub_commits import commit, inline
+from harness.waits import until
+
+from .replayed_names import lose, lose_and_replay, pair
+
+
+def acts(**models):
+    """A function that does these steps at a site. A version's file has the words after `push`."""
+    def act(site):
+        for name, steps in models.items():
+            for verb, *words in map(str.split, steps.split(",")):
+                if verb == "push":
+                    site.publish(f"t/{name}@{words[0]}", content={"w": " ".join(words).encode(), name: b"1"})
+                elif verb == "commit":
+                    commit(node_door(site), f"t/{name}", inline("w", b"commit"))
+                elif verb == "tag":
+                    node_door(site).request("POST", f"/api/models/t/{name}/tag/main", {"tag": words[0]})
+                elif verb == "main":
+                    site("model", "alias", "set" if words else "delete", f"t/{name}", "main", *words)
+                else:
+                    site("model", verb, f"t/{name}@{words[0]}")
+    return act
+
+
+def expect_mains(site, **wanted):
+    door = node_door(site)
+    answers = {name: door.get(f"/t/{name}/resolve/main/w", status=None) for name in wanted}
+    same({name: got.body.decode() if got.status == 200 else got.status for name, got in answers.items()}, wanted,
+         "main has")
+
+
+def test_older_orphans_do_not_overrule_newer_ones_that_leave_no_trace(world):
+    old, new = pair(world)
+    acts(back="push v1", kept="push v1, push v2", alias="push v1, push v2, main v1")(old)
+    lose(old, new, acts(back="push v2", kept="delete v2", alias="main v2"), acts())
+    new("site", "switchover")
+    lose(old, new, acts(back="push v2, delete v2", kept="delete v2, undelete v2", alias="main v2, main v1"), acts())
+    old("site", "orphans", "replay", "--if-unchanged", status=3, says="before a later failover")
+    expect_mains(new, back="v1", kept="v2", alias="v1")
+
+
+def test_no_version_becomes_main_that_was_only_a_step_or_a_candidate(world):
+    shared = acts(step="push v1", pinned="push 1", retired="push 1, push 2, delete 2")
+    lost = acts(step="push v2, push v3, commit", pinned="push 2, commit, main 3", first="push v1, push v2",
+                hidden="push v1, main v1, push v2, push v3, main", lower="push v4, push v2, push v3, delete v4",
+                retired="undelete 2, retire 2", private="push 1, delete 1")
+    meanwhile = acts(step="tag v3", pinned="tag 3", first="push v2 other, delete v2")
+    new = lose_and_replay(world, shared, lost, meanwhile, 3, "does not know that t/private was pushed")
+    expect_mains(new, step="v1", pinned="1", first=404, hidden="v3", lower="v3")
+    for name in ("hidden", "lower"):
+        events = new.json("model", "log", f"t/{name}")["events"]
+        same((events[-1]["version"], events[0]["version"]), ("v3", "v2"), "the first and the last to arrive are")
+    expect("t/retired@2" not in new.versions(), "the retired version was undeleted")
+
+
+def test_a_rollback_during_a_replay_keeps_the_version_that_it_goes_back_to(world):
+    """The replay stops at its first deletion. If it has reached the last model by then, the rollback finds nothing."""
+    old, new = pair(world)
+    acts(a=",".join(f"push {n}" for n in range(1, 9)), z="push 1, push 2")(old)
+    lose(old, new, acts(a=",".join(f"delete {n}" for n in range(1, 8)), z="delete 1"), acts())
+    door, replay = node_door(new), old.begin("site", "orphans", "replay", "--if-unchanged")
+    until("the first deletion", lambda: door.get("/t/a/resolve/1/w", status=None).status == 404)
+    replay.process.send_signal(signal.SIGSTOP)
+    try:
+        acts(z="retire 2")(new)
+        is_in_time = "t/z@1" in new.versions()
+    finally:
+        replay.process.send_signal(signal.SIGCONT)
+    replay.end(3 if is_in_time else 0)
+    expect_mains(new, a="8", z="1" if is_in_time else 404)
+
+
+def test_a_withdrawal_holds_back_only_what_would_take_its_place(world):
+    shared = acts(backport="push v1, push v5", same="push v1", both="push v1, push v2, push v3",
+                  idle="push v1, push v2, delete v2", newer="push v1, push v2")
+    lost = acts(backport="push v2", same="push v2, push v3", both="retire v1, delete v3",
+                idle="push v3, undelete v2, retire v2, commit", newer="push v3, commit")
+    meanwhile = acts(backport="delete v5", same="push v3, retire v3", both="delete v1", newer="delete v2")
+    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/both@v3"]', ["--json"])
+    expect_mains(new, backport="v1", same="v1", both="v3", idle="commit", newer="commit")
