@@ -19,7 +19,7 @@ extension ModelReplay {
             // Any reader can cause a fetch.
             return !version.isFetched
         }
-        let lacksOne = skipped.contains { $0.name == name && isOfMain($0) && !$0.retired }
+        let lacksOne = skipped.contains { $0.name == name && isOfMain($0) && branch.mayServe($0) }
         let isOverruled = branch.overruled.contains { $0.name == name }
         return (all.latest?.reference, try await hasUnpinnedMain(of: name) || hasChanged || lacksOne || isOverruled)
     }
@@ -44,6 +44,7 @@ extension ModelReplay {
     /// Whether the primary has retired its version since the sites parted. An earlier replay looks the same.
     func isRetiredByPrimary(_ version: ModelVersion) -> Bool {
         version.retired && version.retiredRevision ?? .max > branch.parted && !retired.contains(version.reference)
+            && !deleted.contains(version.reference)
     }
 
     /// Whether only the primary has deleted the alias `main` since the sites parted. It has then chosen its latest version.
@@ -90,14 +91,12 @@ extension ModelReplay {
         if let obstacle = try await obstacle(inAncestorsOf: model) { return obstacle }
         guard model.resolvable.ref == nil, !model.retired else { return nil }
         func isCommit(_ version: ModelVersion) -> Bool { version.labels[Resolver.authorLabel] != nil }
-        if try await hasUnpinnedMain(of: model.name), let latest = try await withdrawals(of: model.name).latest,
-            [latest, model].latest == model
-        {
-            return "It would replace \(latest.reference) as main, because the primary has deleted the alias main."
+        let (latest, withdrawn) = try await withdrawals(of: model.name)
+        if model.outranks(latest), try await hasUnpinnedMain(of: model.name) {
+            return "It would become main, because the primary has deleted the alias main."
         }
-        if hidden.contains(model.reference),
-            try await global.withStore({ try await $0.version(Resolver.main, of: model.name) }) == nil,
-            [try await withdrawals(of: model.name).latest, model].compactMap({ $0 }).latest == model
+        if hidden.contains(model.reference), model.outranks(latest),
+            try await global.withStore({ try await $0.version(Resolver.main, of: model.name) }) == nil
         {
             return "It would become main, but another version was main here."
         }
@@ -108,7 +107,6 @@ extension ModelReplay {
         {
             return "It would replace \(new.reference) as the latest version, which is newer."
         }
-        let (latest, withdrawn) = try await withdrawals(of: model.name)
         if model.outranks(latest), let higher = withdrawn.first(where: { $0.outranks(model) && wasLiveHere($0) }) {
             return "It would become the latest version only because the primary has withdrawn \(higher.reference)."
         }

@@ -77,7 +77,7 @@ extension ModelReplay {
         // `push --keep` deletes a version because a newer one is there, and a renaming because a copy is.
         // A skipped tag holds back only its own versions.
         if let successor = skipped.first(where: {
-            $0.name == there.name && !$0.retired && [nil, there.resolvable.tag].contains($0.resolvable.tag)
+            $0.name == there.name && branch.mayServe($0) && [nil, there.resolvable.tag].contains($0.resolvable.tag)
                 || $0.root == there.root
         }) {
             if head == reference, successor.name == there.name { document.modelsUndecided.append("\(reference)") }

@@ -5,7 +5,7 @@ internal import Holdfast
 ///
 /// Invariants:
 /// 1. A version becomes `latest` only on the way to the version that this site had chosen. If the replay ends
-///    anywhere else, the model is undecided.
+///    anywhere else, `ReplayCheck` reports the model as undecided.
 /// 2. The replay looks at the primary again just before each write.
 struct ModelReplay {
     /// Why a version is skipped.
@@ -70,19 +70,6 @@ struct ModelReplay {
                 StandardError.line("Skipped \(model.reference). The latest version has just changed, so replay again.")
             }
             skipped.append(model)
-        }
-    }
-
-    /// Keeps (1) if a chosen version has failed after its predecessors had arrived.
-    ///
-    /// - Parameter before: what `latest` named before the replay, by the model.
-    func reportUnchosenVersions(since before: [String: String], _ document: inout ReplayDocument) async throws {
-        for (name, choice) in branch.choices(among: skipped) {
-            guard let latest = try await latest(of: name), latest.version != before[name], latest.reference != choice,
-                case .publish(let own) = branch.models[latest.reference], own.root == latest.root
-            else { continue }
-            document.modelsUndecided.append("\(latest.reference)")
-            StandardError.line("\(latest.reference) is the latest version only because \(choice) was skipped.")
         }
     }
 

@@ -68,7 +68,7 @@ extension OrphansCommand {
                     try await global.withStore { store in
                         try await KeyReplay(branch: branch, later: later, store: store).run()
                     })
-                try await replayModels(of: branch, latest: before, &document)
+                try await replayModels(of: branch, &document)
             }
             let after = try await latest(of: names)
             for name in names.sorted() where after[name] != before[name] {
@@ -97,19 +97,18 @@ extension OrphansCommand {
 
         /// Pushes versions, then moves aliases, then deletes. An alias can name only a version that exists, and it
         /// blocks the deletion of that version.
-        private func replayModels(
-            of branch: ReplayPlan.Branch, latest: [String: String], _ document: inout ReplayDocument
-        ) async throws {
+        private func replayModels(of branch: ReplayPlan.Branch, _ document: inout ReplayDocument) async throws {
             func aliases(_ part: AliasReplay.Part, after models: ModelReplay) async throws -> ReplayDocument {
                 try await global.withStore { try await AliasReplay(models: models, store: $0).run(part) }
             }
+            let check = try await global.withStore { try await ReplayCheck(branch, at: $0) }
             var models = ModelReplay(branch: branch, global: global, rescueDirectory: saveSkipped)
             try await models.publish(behindMain: false, &document)
             document.add(try await aliases(.settingMain, after: models))
             try await models.publish(behindMain: true, &document)
             document.add(try await aliases(.others, after: models))
             try await models.delete(&document) { [models] in try await aliases(.deletingMain, after: models) }
-            try await models.reportUnchosenVersions(since: latest, &document)
+            document.add(try await global.withStore { try await check.finish(at: $0) })
         }
 
         private func show(_ document: ReplayDocument) {

@@ -80,6 +80,9 @@ struct ReplayPlan {
             return Set(firsts.filter { names.contains($0.name) && $1.fetchedCommit == nil }.keys).subtracting(shown)
         }
 
+        /// Whether a version may have been `main` here in the end.
+        func mayServe(_ version: ModelVersion) -> Bool { !version.retired || main(of: version.name) == version.version }
+
         /// Where this branch has left the alias `main`; nil if it has not set it, or has deleted it.
         func main(of name: String) -> String? { aliases[ModelReference(name: name, version: Resolver.main)]?.version }
 

@@ -84,3 +84,12 @@ def test_a_withdrawal_holds_back_only_what_would_take_its_place(world):
     meanwhile = acts(backport="delete v5", same="push v3, retire v3", both="delete v1", newer="delete v2")
     new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/both@v3"]', ["--json"])
     expect_mains(new, backport="v1", same="v1", both="v3", idle="commit", newer="commit")
+
+
+def test_a_replay_neither_empties_a_model_nor_revives_a_withdrawn_one(world):
+    shared = acts(pinned="push v1, push v2, delete v2", gone="push v1, main v1",
+                  own="push v1, push v2, push v3, retire v1")
+    lost = acts(pinned="undelete v2, main v2, retire v2, delete v1", gone="push v2", own="delete v1, delete v3")
+    new = lose_and_replay(world, shared, lost, acts(gone="main, delete v1"), 3, '"modelsUndecided":["t/pinned@v1"]',
+                          ["--json"])
+    expect_mains(new, pinned="v1", gone=404, own="v2")

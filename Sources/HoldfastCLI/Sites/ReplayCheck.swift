@@ -1,0 +1,71 @@
+internal import Primitives
+internal import Holdfast
+
+/// Checks the result of a replay without relying on its rules: `main` and `latest` of each model must have the files
+/// that they had at one of the two sites.
+struct ReplayCheck {
+    /// What the two words mean.
+    private struct Heads {
+        var main, latest: ModelVersion?
+
+        init(_ versions: [ModelVersion], alias: String?) {
+            latest = versions.latest
+            main = versions.first { !$0.isDeleted && $0.version == alias ?? Resolver.main } ?? latest
+        }
+
+        init(_ versions: [ModelVersion]) {
+            self.init(versions, alias: versions.first { $0.aliases.contains(Resolver.main) }?.version)
+        }
+    }
+
+    private let branch: ReplayPlan.Branch
+    /// By the model: the heads of the two sites, and the versions that either had.
+    private var before: [String: (heads: [Heads], versions: Set<String>)] = [:]
+
+    /// Looks at the primary before the replay.
+    init(_ branch: ReplayPlan.Branch, at store: Store) async throws(HoldfastError) {
+        self.branch = branch
+        let published = Dictionary(grouping: branch.published, by: \.name)
+        for name in Set(branch.models.keys.map(\.name) + branch.aliases.keys.map(\.name)) {
+            let (theirs, events) = (try await store.everyVersion(of: name), try await store.log(of: name))
+            let own = shared(theirs, events) + published[name, default: []]
+            var alias = events.first { $0.alias == Resolver.main && $0.revision <= branch.parted }?.version
+            if let move = branch.aliases[ModelReference(name: name, version: Resolver.main)] { alias = move.version }
+            before[name] = ([Heads(theirs), Heads(own, alias: alias)], Set((theirs + own).map(\.version)))
+        }
+    }
+
+    /// Looks at the primary after the replay, and reports every other result as undecided.
+    func finish(at store: Store) async throws(HoldfastError) -> ReplayDocument {
+        var document = ReplayDocument()
+        for (name, (heads, versions)) in before.sorted(by: { $0.key < $1.key }) {
+            let after = Heads(try await store.everyVersion(of: name))
+            for (word, head) in [(Resolver.main, \Heads.main), ("latest", \Heads.latest)] {
+                let now = after[keyPath: head]
+                if heads.contains(where: { $0[keyPath: head]?.root == now?.root }) { continue }
+                // Somebody has pushed or fetched it meanwhile.
+                if let now, !versions.contains(now.version) { continue }
+                document.modelsUndecided.append(now.map { "\($0.reference)" } ?? name)
+                StandardError.line(
+                    "\(name)@\(word) now means \(now?.version ?? "no version"), which it meant at neither site. "
+                        + "See its changes with: holdfast model log \(name)")
+                break
+            }
+        }
+        return document
+    }
+
+    /// The versions that this site has left alone, as they were when the sites parted.
+    ///
+    /// - Parameter events: the primary's, newest first.
+    private func shared(_ versions: [ModelVersion], _ events: [ModelEvent]) -> [ModelVersion] {
+        let later = events.filter { $0.revision > branch.parted && $0.alias == nil }
+        let firstChanges = Dictionary(later.map { ($0.version, $0.kind) }) { $1 }
+        return versions.filter { $0.revision <= branch.parted && branch.models[$0.reference] == nil }.map { version in
+            var old = version
+            if let kind = firstChanges[version.version] { old.isDeleted = kind == .undeleted }
+            if version.retiredRevision ?? 0 > branch.parted { old.retired = false }
+            return old
+        }
+    }
+}
