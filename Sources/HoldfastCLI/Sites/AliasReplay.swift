@@ -74,7 +74,7 @@ struct AliasReplay {
         }
         // Without that alias, `main` is `latest`.
         if move.alias == Resolver.main, last?.version == nil,
-            let new = try await branch.newLatest(of: move.name, at: store)
+            let new = try await branch.newLatest(of: move.name, lacking: models.hidden, at: store)
         {
             return "It would hide \(new.reference), which the primary has got meanwhile."
         }

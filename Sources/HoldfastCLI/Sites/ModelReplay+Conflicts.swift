@@ -47,13 +47,17 @@ extension ModelReplay {
             && !deleted.contains(version.reference)
     }
 
-    /// Whether only the primary has deleted the alias `main` since the sites parted. It has then chosen its latest version.
+    /// Whether only the primary has deleted the alias or the version `main` since the sites parted. It has then chosen its
+    /// latest version.
     private func hasUnpinnedMain(of name: String) async throws -> Bool {
-        if let own = branch.aliases[ModelReference(name: name, version: Resolver.main)], own.version == nil {
-            return false
-        }
-        let last = try await global.withStore { try await $0.log(of: name) }.first { $0.alias == Resolver.main }
-        return last.map { $0.revision > branch.parted && $0.version == nil } == true
+        let main = ModelReference(name: name, version: Resolver.main)
+        if let own = branch.aliases[main], own.version == nil { return false }
+        guard branch.models[main] != .delete,
+            let last = try await global.withStore({ try await $0.log(of: name) }).first(where: {
+                $0.alias ?? $0.version == Resolver.main
+            })
+        else { return false }
+        return last.revision > branch.parted && (last.version == nil || last.kind == .deleted)
     }
 
     /// What `latest` must still name when this version arrives, because a copy takes long. Nil if the version would
@@ -89,11 +93,17 @@ extension ModelReplay {
             return "It would hide \(new.reference), which is newer, and whose name differs only in letter case."
         }
         if let obstacle = try await obstacle(inAncestorsOf: model) { return obstacle }
+        if model.version == Resolver.main,
+            let new = try await global.withStore({ try await branch.newLatest(of: model.name, lacking: hidden, at: $0) }
+            )
+        {
+            return "It would hide \(new.reference), which the primary has got meanwhile."
+        }
         guard model.resolvable.ref == nil, !model.retired else { return nil }
         func isCommit(_ version: ModelVersion) -> Bool { version.labels[Resolver.authorLabel] != nil }
         let (latest, withdrawn) = try await withdrawals(of: model.name)
         if model.outranks(latest), try await hasUnpinnedMain(of: model.name) {
-            return "It would become main, because the primary has deleted the alias main."
+            return "It would become main, because the primary has deleted the alias or the version main."
         }
         if hidden.contains(model.reference), model.outranks(latest),
             try await global.withStore({ try await $0.version(Resolver.main, of: model.name) }) == nil

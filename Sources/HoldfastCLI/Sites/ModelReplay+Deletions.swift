@@ -34,6 +34,11 @@ extension ModelReplay {
                 {
                     isNeeded = true
                 }
+                if reference.version == Resolver.main, branch.models[reference] == .delete,
+                    isContested || head != reference && head.map(going.contains) == true
+                {
+                    isNeeded = true
+                }
                 if !dueRetirements.contains(reference) {
                     try await delete(reference, isNeeded: isNeeded, head: head, &document)
                 } else if try await !atPrimary(reference).1 && head == reference || isNeeded {

@@ -36,7 +36,7 @@ struct ReplayPlan {
         /// The versions and aliases that a later branch has changed. Its word counts, also if it leaves no trace at the
         /// primary.
         fileprivate(set) var overruled: Set<ModelReference> = []
-        /// The models whose alias `main` this branch has set at any time.
+        /// The models to which this branch has given an alias or a version `main` at any time.
         private var pinned: Set<String> = []
 
         /// Whether this branch changed a key.
@@ -83,14 +83,25 @@ struct ReplayPlan {
         /// Whether a version may have been `main` here in the end.
         func mayServe(_ version: ModelVersion) -> Bool { !version.retired || main(of: version.name) == version.version }
 
-        /// Where this branch has left the alias `main`; nil if it has not set it, or has deleted it.
-        func main(of name: String) -> String? { aliases[ModelReference(name: name, version: Resolver.main)]?.version }
+        /// The version that this branch has left as `main`, by an alias or by its name; nil if there is none.
+        func main(of name: String) -> String? {
+            let main = ModelReference(name: name, version: Resolver.main)
+            return if case .publish = models[main] { Resolver.main } else { aliases[main]?.version }
+        }
 
         /// The primary's latest version, if it was published or undeleted since the sites parted, and not by this branch.
         /// Fetched versions are ignored, because any reader can cause a fetch.
-        func newLatest(of name: String, at store: Store) async throws(HoldfastError) -> ModelVersion? {
+        ///
+        /// - Parameter lacking: versions of this branch that the replay cannot have brought yet.
+        func newLatest(of name: String, lacking: Set<ModelReference> = [], at store: Store) async throws(HoldfastError)
+            -> ModelVersion?
+        {
             let others = try await store.storedVersions(of: name).filter {
-                if case .publish(let own) = models[$0.reference] { own.root != $0.root } else { true }
+                if case .publish(let own) = models[$0.reference] {
+                    own.root != $0.root || lacking.contains($0.reference)
+                } else {
+                    true
+                }
             }
             guard let latest = others.latest, !latest.isFetched else { return nil }
             if latest.revision > parted { return latest }
@@ -111,6 +122,7 @@ struct ReplayPlan {
                 case .published(let model):
                     take(.publish(model), model.name, model.version)
                     firsts[model.reference] = model
+                    if model.version == Resolver.main { pinned.insert(model.name) }
                 case .deleted(let name, let version): take(.delete, name, version)
                 case .alias(let move):
                     let reference = ModelReference(name: move.name, version: move.alias)

@@ -93,3 +93,12 @@ def test_a_replay_neither_empties_a_model_nor_revives_a_withdrawn_one(world):
     new = lose_and_replay(world, shared, lost, acts(gone="main, delete v1"), 3, '"modelsUndecided":["t/pinned@v1"]',
                           ["--json"])
     expect_mains(new, pinned="v1", gone=404, own="v2")
+
+
+def test_a_version_called_main_counts_like_the_alias_and_neither_hides_a_new_release(world):
+    shared = acts(word="push v1", same="push v1", here="push v1, push main", there="push v1, push main", idle="push v1")
+    lost = acts(word="push main", same="push v2, main v1", here="delete main", there="push v2",
+                idle="push main, push v2")
+    meanwhile = acts(word="commit", same="push v2", here="push v2", there="delete main")
+    new = lose_and_replay(world, shared, lost, meanwhile, 3)
+    expect_mains(new, word="commit", same="v2", here="main", there="v1", idle="main")
