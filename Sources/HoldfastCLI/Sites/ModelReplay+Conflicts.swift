@@ -93,11 +93,12 @@ extension ModelReplay {
             return "It would hide \(new.reference), which is newer, and whose name differs only in letter case."
         }
         if let obstacle = try await obstacle(inAncestorsOf: model) { return obstacle }
-        if model.version == Resolver.main,
-            let new = try await global.withStore({ try await branch.newLatest(of: model.name, lacking: hidden, at: $0) }
-            )
-        {
-            return "It would hide \(new.reference), which the primary has got meanwhile."
+        // This name takes the branch whatever its rank, and even if it is retired.
+        if model.version == Resolver.main {
+            let new = try await global.withStore { try await branch.newLatest(of: model.name, lacking: hidden, at: $0) }
+            if try await head(of: model.name).isContested || new != nil {
+                return "It would become main, but the two sites differ in other versions of the model."
+            }
         }
         guard model.resolvable.ref == nil, !model.retired else { return nil }
         func isCommit(_ version: ModelVersion) -> Bool { version.labels[Resolver.authorLabel] != nil }

@@ -2,7 +2,7 @@ internal import Primitives
 internal import Holdfast
 
 /// Checks the result of a replay without relying on its rules: `main` and `latest` of each model must have the files
-/// that they had at one of the two sites.
+/// that they had at one of the two sites, and must not have gone back to files that the primary has withdrawn.
 struct ReplayCheck {
     /// What the two words mean.
     private struct Heads {
@@ -19,8 +19,9 @@ struct ReplayCheck {
     }
 
     private let branch: ReplayPlan.Branch
-    /// By the model: the heads of the two sites, and the versions that either had.
-    private var before: [String: (heads: [Heads], versions: Set<String>)] = [:]
+    /// By the model: the heads of the two sites, the versions that either had, and the roots that only the primary has
+    /// withdrawn.
+    private var before: [String: (theirs: Heads, own: Heads, versions: Set<String>, withdrawn: Set<String>)] = [:]
 
     /// Looks at the primary before the replay.
     init(_ branch: ReplayPlan.Branch, at store: Store) async throws(HoldfastError) {
@@ -31,23 +32,43 @@ struct ReplayCheck {
             let own = shared(theirs, events) + published[name, default: []]
             var alias = events.first { $0.alias == Resolver.main && $0.revision <= branch.parted }?.version
             if let move = branch.aliases[ModelReference(name: name, version: Resolver.main)] { alias = move.version }
-            before[name] = ([Heads(theirs), Heads(own, alias: alias)], Set((theirs + own).map(\.version)))
+            let changed = Set(events.filter { $0.revision > branch.parted && $0.kind == .deleted }.map(\.version))
+            let withdrawn = theirs.filter { version in
+                switch branch.models[version.reference] {
+                case .delete: false
+                case .publish(let own) where own.retired: false
+                case _ where version.resolvable.ref != nil: false
+                default:
+                    version.isDeleted ? changed.contains(version.version) : version.retiredRevision ?? 0 > branch.parted
+                }
+            }
+            before[name] = (
+                Heads(theirs), Heads(own, alias: alias), Set((theirs + own).map(\.version)), Set(withdrawn.map(\.root))
+            )
         }
     }
 
     /// Looks at the primary after the replay, and reports every other result as undecided.
     func finish(at store: Store) async throws(HoldfastError) -> ReplayDocument {
         var document = ReplayDocument()
-        for (name, (heads, versions)) in before.sorted(by: { $0.key < $1.key }) {
+        for (name, (theirs, own, versions, withdrawn)) in before.sorted(by: { $0.key < $1.key }) {
             let after = Heads(try await store.everyVersion(of: name))
+            if after.main != after.latest || theirs.main != theirs.latest, after.main?.root != theirs.main?.root {
+                StandardError.line(
+                    "The branch main of \(name) was at \(theirs.main?.version ?? "no version"), and is now at "
+                        + "\(after.main?.version ?? "no version").")
+            }
             for (word, head) in [(Resolver.main, \Heads.main), ("latest", \Heads.latest)] {
                 let now = after[keyPath: head]
-                if heads.contains(where: { $0[keyPath: head]?.root == now?.root }) { continue }
+                let isWithdrawn = now.map { withdrawn.contains($0.root) } == true
+                if now?.root == theirs[keyPath: head]?.root { continue }
+                if now?.root == own[keyPath: head]?.root, !isWithdrawn { continue }
                 // Somebody has pushed or fetched it meanwhile.
                 if let now, !versions.contains(now.version) { continue }
                 document.modelsUndecided.append(now.map { "\($0.reference)" } ?? name)
                 StandardError.line(
-                    "\(name)@\(word) now means \(now?.version ?? "no version"), which it meant at neither site. "
+                    "\(name)@\(word) now means \(now?.version ?? "no version"), "
+                        + (isWithdrawn ? "whose files the primary has withdrawn. " : "which it meant at neither site. ")
                         + "See its changes with: holdfast model log \(name)")
                 break
             }

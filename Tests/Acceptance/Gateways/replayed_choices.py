@@ -21,6 +21,8 @@ def acts(**models):
                     commit(node_door(site), f"t/{name}", inline("w", b"commit"))
                 elif verb == "tag":
                     node_door(site).request("POST", f"/api/models/t/{name}/tag/main", {"tag": words[0]})
+                elif verb == "copy":
+                    site("model", "copy", *(f"t/{name}@{word}" for word in words))
                 elif verb == "main":
                     site("model", "alias", "set" if words else "delete", f"t/{name}", "main", *words)
                 else:
@@ -102,3 +104,11 @@ def test_a_version_called_main_counts_like_the_alias_and_neither_hides_a_new_rel
     meanwhile = acts(word="commit", same="push v2", here="push v2", there="delete main")
     new = lose_and_replay(world, shared, lost, meanwhile, 3)
     expect_mains(new, word="commit", same="v2", here="main", there="v1", idle="main")
+
+
+def test_withdrawn_files_never_come_back_silently_under_another_name(world):
+    shared = acts(**dict.fromkeys(("unpinned", "copied", "renamed"), "push v1, push v2"), gone="push v1")
+    lost = acts(unpinned="push main", copied="copy v2 main", renamed="copy v2 v3", gone="push main, retire main")
+    meanwhile = acts(unpinned="main v1, main", copied="retire v2", renamed="delete v2", gone="delete v1")
+    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/renamed@v3"]', ["--json"])
+    expect_mains(new, unpinned="v2", copied="v1", gone=404)
