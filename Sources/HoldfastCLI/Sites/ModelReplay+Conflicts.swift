@@ -30,15 +30,25 @@ extension ModelReplay {
         let (all, events) = try await global.withStore {
             (try await $0.everyVersion(of: name), try await $0.log(of: name))
         }
-        let deleted = Set(events.filter { $0.kind == .deleted && $0.revision > branch.parted }.map(\.version))
         let latest = all.adding(assumed.filter { $0.name == name }).latest
         // Any fetched commit may have been the latest.
         let rivals = all.filter { latest?.isFetched != false || !$0.isFetched && $0.outranks(latest) }
-        let withdrawn = rivals.filter {
-            guard !$0.isPartial, $0.resolvable.ref == nil else { return false }
-            return $0.isDeleted ? deleted.contains($0.version) : isRetiredByPrimary($0)
+        return (
+            latest,
+            branch.withdrawn(among: rivals, events).filter {
+                $0.resolvable.ref == nil && !retired.contains($0.reference)
+            }
+        )
+    }
+
+    /// A version of the same model with exactly these files that the primary has withdrawn. Nil if the primary's latest
+    /// version still has them.
+    private func withdrawnTwin(of model: ModelVersion) async throws -> ModelReference? {
+        let (all, events) = try await global.withStore {
+            (try await $0.everyVersion(of: model.name), try await $0.log(of: model.name))
         }
-        return (latest, withdrawn)
+        let twins = all.filter { $0.root == model.root && !retired.contains($0.reference) }
+        return all.latest?.root == model.root ? nil : branch.withdrawn(among: twins, events).first?.reference
     }
 
     /// Whether the primary has retired its version since the sites parted. An earlier replay looks the same.
@@ -91,6 +101,9 @@ extension ModelReplay {
                 continue
             }
             return "It would hide \(new.reference), which is newer, and whose name differs only in letter case."
+        }
+        if let twin = try await withdrawnTwin(of: model) {
+            return "It has the same files as \(twin), which is deleted or retired at the primary."
         }
         if let obstacle = try await obstacle(inAncestorsOf: model) { return obstacle }
         // This name takes the branch whatever its rank, and even if it is retired.
@@ -160,6 +173,9 @@ extension ModelReplay {
             let mayBeSame = own == nil || there == nil || own?.root == there?.root
             if mayBeSame, there?.isDeleted != false && !isUnchanged || there.map(isRetiredByPrimary) == true {
                 return "It follows \(parent), which is deleted or retired at the primary."
+            }
+            if let files = own ?? there, let twin = try await withdrawnTwin(of: files) {
+                return "It follows a copy of \(twin), which is deleted or retired at the primary."
             }
             guard let own, branch.models[parent] == .delete else { break }
             if let source = try await sourceOfMove(to: own), source.isDeleted || isRetiredByPrimary(source) {

@@ -19,7 +19,7 @@ struct ReplayCheck {
     }
 
     private let branch: ReplayPlan.Branch
-    /// By the model: the heads of the two sites, the versions that either had, and the roots that only the primary has
+    /// By the model: the heads of the two sites, the versions that either had, and the roots that the primary has
     /// withdrawn.
     private var before: [String: (theirs: Heads, own: Heads, versions: Set<String>, withdrawn: Set<String>)] = [:]
 
@@ -32,16 +32,7 @@ struct ReplayCheck {
             let own = shared(theirs, events) + published[name, default: []]
             var alias = events.first { $0.alias == Resolver.main && $0.revision <= branch.parted }?.version
             if let move = branch.aliases[ModelReference(name: name, version: Resolver.main)] { alias = move.version }
-            let changed = Set(events.filter { $0.revision > branch.parted && $0.kind == .deleted }.map(\.version))
-            let withdrawn = theirs.filter { version in
-                switch branch.models[version.reference] {
-                case .delete: false
-                case .publish(let own) where own.retired: false
-                case _ where version.resolvable.ref != nil: false
-                default:
-                    version.isDeleted ? changed.contains(version.version) : version.retiredRevision ?? 0 > branch.parted
-                }
-            }
+            let withdrawn = branch.withdrawn(among: theirs, events)
             before[name] = (
                 Heads(theirs), Heads(own, alias: alias), Set((theirs + own).map(\.version)), Set(withdrawn.map(\.root))
             )

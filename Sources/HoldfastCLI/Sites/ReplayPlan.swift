@@ -89,6 +89,16 @@ struct ReplayPlan {
             return if case .publish = models[main] { Resolver.main } else { aliases[main]?.version }
         }
 
+        /// The versions of a model that were deleted or retired at the primary since the sites parted. Deleting a Hub tag
+        /// withdraws no files.
+        func withdrawn(among versions: [ModelVersion], _ events: [ModelEvent]) -> [ModelVersion] {
+            let deleted = Set(events.filter { $0.revision > parted && $0.kind == .deleted }.map(\.version))
+            return versions.filter {
+                guard !$0.isPartial, $0.resolvable.tag == nil else { return false }
+                return $0.isDeleted ? deleted.contains($0.version) : $0.retired && $0.retiredRevision ?? .max > parted
+            }
+        }
+
         /// The primary's latest version, if it was published or undeleted since the sites parted, and not by this branch.
         /// Fetched versions are ignored, because any reader can cause a fetch.
         ///

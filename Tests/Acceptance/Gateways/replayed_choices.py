@@ -107,8 +107,12 @@ def test_a_version_called_main_counts_like_the_alias_and_neither_hides_a_new_rel
 
 
 def test_withdrawn_files_never_come_back_silently_under_another_name(world):
-    shared = acts(**dict.fromkeys(("unpinned", "copied", "renamed"), "push v1, push v2"), gone="push v1")
-    lost = acts(unpinned="push main", copied="copy v2 main", renamed="copy v2 v3", gone="push main, retire main")
-    meanwhile = acts(unpinned="main v1, main", copied="retire v2", renamed="delete v2", gone="delete v1")
-    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/renamed@v3"]', ["--json"])
-    expect_mains(new, unpinned="v2", copied="v1", gone=404)
+    names = ("copied", "renamed", "child")
+    shared = acts(**dict.fromkeys((*names, "unpinned"), "push v1, push v2"), gone="push v1",
+                  tagged="push v1, push v2, tag best")
+    lost = acts(unpinned="push main", copied="copy v2 main", renamed="copy v2 v3, delete v2",
+                child="copy v2 v3, commit, delete v3", gone="push main, retire main", tagged="main best")
+    meanwhile = acts(**dict.fromkeys(("renamed", "child", "tagged"), "delete v2"), unpinned="main v1, main",
+                     copied="retire v2", gone="delete v1")
+    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/tagged@best"]', ["--json"])
+    expect_mains(new, **dict.fromkeys(names, "v1"), unpinned="v2", gone=404)
