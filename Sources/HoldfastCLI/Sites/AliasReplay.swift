@@ -105,6 +105,10 @@ struct AliasReplay {
             document.modelsUndecided.append("\(target)")
             return "\(target) is retired at the primary."
         }
+        if let twin = try await models.withdrawnTwin(of: store.resolve(target), at: store) {
+            document.modelsUndecided.append("\(target)")
+            return "\(target) has the same files as \(twin), which is deleted or retired at the primary."
+        }
         try await store.setAlias(move.alias, of: move.name, to: version, if: condition)
         return nil
     }

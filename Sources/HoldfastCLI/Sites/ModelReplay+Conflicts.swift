@@ -41,14 +41,19 @@ extension ModelReplay {
         )
     }
 
-    /// A version of the same model with exactly these files that the primary has withdrawn. Nil if the primary's latest
-    /// version still has them.
-    private func withdrawnTwin(of model: ModelVersion) async throws -> ModelReference? {
-        let (all, events) = try await global.withStore {
-            (try await $0.everyVersion(of: model.name), try await $0.log(of: model.name))
+    /// A version with exactly these files that the primary has withdrawn, in the same model or in one that this site has
+    /// moved there. It does not count if the latest version of its model still has these files.
+    func withdrawnTwin(of model: ModelVersion, at store: Store) async throws(HoldfastError) -> ModelReference? {
+        let sources = branch.models.filter {
+            $1 == .delete && $0.version == model.version && branch.firsts[$0]?.root == model.root
         }
-        let twins = all.filter { $0.root == model.root && !retired.contains($0.reference) }
-        return all.latest?.root == model.root ? nil : branch.withdrawn(among: twins, events).first?.reference
+        for name in Set(sources.keys.map(\.name) + [model.name]).sorted() {
+            let all = try await store.everyVersion(of: name)
+            let twins = all.filter { $0.root == model.root && !retired.contains($0.reference) }
+            guard !twins.isEmpty, all.latest?.root != model.root else { continue }
+            if let twin = branch.withdrawn(among: twins, try await store.log(of: name)).first { return twin.reference }
+        }
+        return nil
     }
 
     /// Whether the primary has retired its version since the sites parted. An earlier replay looks the same.
@@ -102,7 +107,7 @@ extension ModelReplay {
             }
             return "It would hide \(new.reference), which is newer, and whose name differs only in letter case."
         }
-        if let twin = try await withdrawnTwin(of: model) {
+        if let twin = try await global.withStore({ try await withdrawnTwin(of: model, at: $0) }) {
             return "It has the same files as \(twin), which is deleted or retired at the primary."
         }
         if let obstacle = try await obstacle(inAncestorsOf: model) { return obstacle }
@@ -174,7 +179,9 @@ extension ModelReplay {
             if mayBeSame, there?.isDeleted != false && !isUnchanged || there.map(isRetiredByPrimary) == true {
                 return "It follows \(parent), which is deleted or retired at the primary."
             }
-            if let files = own ?? there, let twin = try await withdrawnTwin(of: files) {
+            if let files = own ?? there,
+                let twin = try await global.withStore({ try await withdrawnTwin(of: files, at: $0) })
+            {
                 return "It follows a copy of \(twin), which is deleted or retired at the primary."
             }
             guard let own, branch.models[parent] == .delete else { break }

@@ -90,11 +90,14 @@ struct ReplayPlan {
         }
 
         /// The versions of a model that were deleted or retired at the primary since the sites parted. Deleting a Hub tag
-        /// withdraws no files.
+        /// withdraws no files that another version still has.
         func withdrawn(among versions: [ModelVersion], _ events: [ModelEvent]) -> [ModelVersion] {
             let deleted = Set(events.filter { $0.revision > parted && $0.kind == .deleted }.map(\.version))
+            let live = Set(versions.filter { !$0.isDeleted && !$0.retired }.map(\.root))
             return versions.filter {
-                guard !$0.isPartial, $0.resolvable.tag == nil else { return false }
+                guard !$0.isPartial, $0.resolvable.tag == nil || $0.retired || !live.contains($0.root) else {
+                    return false
+                }
                 return $0.isDeleted ? deleted.contains($0.version) : $0.retired && $0.retiredRevision ?? .max > parted
             }
         }

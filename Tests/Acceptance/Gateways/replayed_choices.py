@@ -21,6 +21,9 @@ def acts(**models):
                     commit(node_door(site), f"t/{name}", inline("w", b"commit"))
                 elif verb == "tag":
                     node_door(site).request("POST", f"/api/models/t/{name}/tag/main", {"tag": words[0]})
+                elif verb == "move":
+                    move = {"fromRepo": f"t/{name}", "toRepo": f"t/{words[0]}"}
+                    node_door(site).request("POST", "/api/repos/move", move)
                 elif verb == "copy":
                     site("model", "copy", *(f"t/{name}@{word}" for word in words))
                 elif verb == "main":
@@ -109,10 +112,17 @@ def test_a_version_called_main_counts_like_the_alias_and_neither_hides_a_new_rel
 def test_withdrawn_files_never_come_back_silently_under_another_name(world):
     names = ("copied", "renamed", "child")
     shared = acts(**dict.fromkeys((*names, "unpinned"), "push v1, push v2"), gone="push v1",
-                  tagged="push v1, push v2, tag best")
+                  tagged="push v1, push v2, tag best", tag="push v1, push v2, tag best, delete v2")
     lost = acts(unpinned="push main", copied="copy v2 main", renamed="copy v2 v3, delete v2",
-                child="copy v2 v3, commit, delete v3", gone="push main, retire main", tagged="main best")
+                child="copy v2 v3, commit, delete v3", gone="push main, retire main", tagged="main best",
+                tag="copy best v3")
     meanwhile = acts(**dict.fromkeys(("renamed", "child", "tagged"), "delete v2"), unpinned="main v1, main",
-                     copied="retire v2", gone="delete v1")
+                     copied="retire v2", gone="delete v1", tag="delete best")
     new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/tagged@best"]', ["--json"])
-    expect_mains(new, **dict.fromkeys(names, "v1"), unpinned="v2", gone=404)
+    expect_mains(new, **dict.fromkeys(names, "v1"), unpinned="v2", gone=404, tagged="v1", tag="v1")
+
+
+def test_a_copy_of_a_withdrawn_version_does_not_come_back_through_a_move(world):
+    new = lose_and_replay(world, acts(m="push v1, push v2"), acts(m="copy v2 v3, move n"), acts(m="delete v2"), 3,
+                          "same files as t/m@v2")
+    expect_mains(new, n="v1")
