@@ -49,7 +49,9 @@ extension ModelReplay {
         }
         for name in Set(sources.keys.map(\.name) + [model.name]).sorted() {
             let all = try await store.everyVersion(of: name)
-            let twins = all.filter { $0.root == model.root && !retired.contains($0.reference) }
+            let twins = all.filter {
+                $0.root == model.root && !retired.contains($0.reference) && !deleted.contains($0.reference)
+            }
             guard !twins.isEmpty, all.latest?.root != model.root else { continue }
             if let twin = branch.withdrawn(among: twins, try await store.log(of: name)).first { return twin.reference }
         }

@@ -52,6 +52,29 @@ extension ModelReplay {
         }
     }
 
+    /// Whether a version may go before all others have arrived, because a tag needs its name.
+    func mayDeleteEarly(_ version: ModelVersion, for tag: ModelVersion) async throws -> Bool {
+        guard branch.models[version.reference] == .delete, version.aliases.isEmpty,
+            skippedSuccessor(of: version) == nil,
+            try await atPrimary(version.reference).1,
+            // Any version of `main` may become the latest one if a later step is skipped.
+            version.resolvable.ref != nil
+        else { return false }
+        for copy in branch.published where copy.root == version.root && copy != tag {
+            guard let there = try await atPrimary(copy.reference).0, !there.isDeleted else { return false }
+        }
+        return true
+    }
+
+    /// `push --keep` deletes a version because a newer one is there, and a renaming because a copy is.
+    /// A skipped tag holds back only its own versions.
+    private func skippedSuccessor(of version: ModelVersion) -> ModelVersion? {
+        skipped.first {
+            $0.name == version.name && branch.mayServe($0) && [nil, version.resolvable.tag].contains($0.resolvable.tag)
+                || $0.root == version.root
+        }
+    }
+
     /// A model that this site has pushed and deleted leaves no trace at the primary.
     private func warnIfNeverPushed(_ name: String) async throws {
         guard branch.firsts.contains(where: { $0.name == name && $1.fetched == nil }),
@@ -71,7 +94,7 @@ extension ModelReplay {
         let found = try await atPrimary(reference)
         guard case (let there?, true) = found, !there.isDeleted else {
             // `replacingTag` may have deleted it.
-            if found.0?.isDeleted != true || found.0?.resolvable.tag == nil {
+            if !deleted.contains(reference) {
                 StandardError.line("Skipped \(reference), which was deleted here")
             }
             return
@@ -79,12 +102,7 @@ extension ModelReplay {
         func skip(because reason: String) {
             StandardError.line("Skipped the deletion of \(reference), because \(reason).")
         }
-        // `push --keep` deletes a version because a newer one is there, and a renaming because a copy is.
-        // A skipped tag holds back only its own versions.
-        if let successor = skipped.first(where: {
-            $0.name == there.name && branch.mayServe($0) && [nil, there.resolvable.tag].contains($0.resolvable.tag)
-                || $0.root == there.root
-        }) {
+        if let successor = skippedSuccessor(of: there) {
             if head == reference, successor.name == there.name { document.modelsUndecided.append("\(reference)") }
             return skip(because: "\(successor.reference) is missing")
         }

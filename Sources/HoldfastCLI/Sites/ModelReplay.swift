@@ -89,15 +89,17 @@ struct ModelReplay {
             return nil
         }
         do {
-            try await replacingTag(with: model, &document) {
+            let replaced = try await replacingTag(with: model, &document) {
                 guard let there else { return try await push(model, ifLatest: condition) }
                 try await global.withStore { (store) async throws -> Void in
                     if condition != nil { return try await store.undelete(there, ifLatest: condition) }
                     try await store.undeleteModel(reference)
                 }
             }
+            if let replaced { deleted.insert(replaced) }
         } catch let error as HoldfastError where error.code == .alreadyExists {
-            return Obstacle(reason: error.message, needsRescue: there == nil)
+            let advice = model.resolvable.tag == nil ? "" : " A second replay may bring it."
+            return Obstacle(reason: error.message + advice, needsRescue: there == nil)
         }
         if model.retired {
             try await global.withStore { store in try await store.retire(reference) }
@@ -108,19 +110,18 @@ struct ModelReplay {
     }
 
     /// Brings a version to the primary. A tag has only one, so this repeats the deletion of the earlier one if nothing
-    /// else is in the way.
+    /// else is in the way, and returns that one.
     private func replacingTag(
         with model: ModelVersion, _ document: inout ReplayDocument, bring: () async throws -> Void
-    )
-        async throws
-    {
+    ) async throws -> ModelReference? {
         do {
             try await bring()
+            return nil
         } catch let error as HoldfastError where error.code == .alreadyExists {
             guard let tag = model.resolvable.tag,
                 let earlier = try await global.withStore({ try await $0.models(named: model.name) }).first(where: {
                     $0.resolvable.tag ?? $0.version == tag
-                }), earlier.aliases.isEmpty, branch.models[earlier.reference] == .delete
+                }), try await mayDeleteEarly(earlier, for: model)
             else { throw error }
             _ = try await global.withStore { try await $0.deleteModel(earlier.reference) }
             StandardError.line("Deleted \(earlier.reference) to move the tag \(tag) to \(model.reference).")
@@ -132,6 +133,7 @@ struct ModelReplay {
                 throw error
             }
             document.modelsPushed += 1
+            return earlier.reference
         }
     }
 

@@ -126,3 +126,12 @@ def test_a_copy_of_a_withdrawn_version_does_not_come_back_through_a_move(world):
     new = lose_and_replay(world, acts(m="push v1, push v2"), acts(m="copy v2 v3, move n"), acts(m="delete v2"), 3,
                           "same files as t/m@v2")
     expect_mains(new, n="v1")
+
+
+def test_a_moved_tag_deletes_nothing_that_an_ordinary_deletion_would_leave(world):
+    shared = acts(last="push v1, tag best, push v2, delete v1", pin="push v1, push v2, main v1",
+                  idle="push v1, push v2")
+    lost = acts(last="copy best v3, delete best, tag best", pin="delete v2, tag v2", idle="delete v2, tag v2, commit")
+    new = lose_and_replay(world, shared, lost, acts(last="push v3 other", pin="main"), 3, "A second replay may")
+    same(new.pull("t/last@best")["w"], b"v1", "the last copy has")
+    expect_mains(new, pin="v2", idle="commit")
