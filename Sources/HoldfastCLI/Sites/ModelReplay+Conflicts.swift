@@ -280,9 +280,16 @@ extension ModelReplay {
 
     /// True if the primary has created, moved or deleted this Hub tag since the failover.
     func hasChanged(_ tag: String, of name: String) async throws -> Bool {
-        try await global.withStore { try await $0.log(of: name) }.contains {
-            $0.revision > branch.parted && $0.alias == nil
-                && ($0.version == tag || $0.version?.hasPrefix(tag + Resolver.versionInfix) == true)
+        let (all, events) = try await global.withStore {
+            (try await $0.everyVersion(of: name), try await $0.log(of: name))
+        }
+        let changed = Set(events.filter { $0.revision > branch.parted && $0.alias == nil }.map(\.version))
+        return all.contains { version in
+            guard version.resolvable.tag ?? version.version == tag, changed.contains(version.version) else {
+                return false
+            }
+            // An earlier replay has deleted a pushed version whose name the tag takes.
+            return version.resolvable.tag != nil || !version.isDeleted || branch.models[version.reference] != .delete
         }
     }
 }

@@ -60,6 +60,8 @@ extension ModelReplay {
             // Any version of `main` may become the latest one if a later step is skipped.
             version.resolvable.ref != nil
         else { return false }
+        let live = try await global.withStore { try await $0.models(named: version.name) }
+        if live.contains(where: { $0.root == version.root && branch.models[$0.reference] != .delete }) { return true }
         for copy in branch.published where copy.root == version.root && copy != tag {
             guard let there = try await atPrimary(copy.reference).0, !there.isDeleted else { return false }
         }

@@ -98,8 +98,13 @@ struct ModelReplay {
             }
             if let replaced { deleted.insert(replaced) }
         } catch let error as HoldfastError where error.code == .alreadyExists {
-            let advice = model.resolvable.tag == nil ? "" : " A second replay may bring it."
-            return Obstacle(reason: error.message + advice, needsRescue: there == nil)
+            guard let tag = model.resolvable.tag else {
+                return Obstacle(reason: error.message, needsRescue: there == nil)
+            }
+            document.modelsUndecided.append("\(reference)")
+            return Obstacle(
+                reason: "The name \(tag) is not free at the primary. A second replay may bring it.",
+                needsRescue: there == nil)
         }
         if model.retired {
             try await global.withStore { store in try await store.retire(reference) }

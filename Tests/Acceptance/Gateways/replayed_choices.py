@@ -20,7 +20,8 @@ def acts(**models):
                 elif verb == "commit":
                     commit(node_door(site), f"t/{name}", inline("w", b"commit"))
                 elif verb == "tag":
-                    node_door(site).request("POST", f"/api/models/t/{name}/tag/main", {"tag": words[0]})
+                    tag, start, *_ = *words, "main"
+                    node_door(site).request("POST", f"/api/models/t/{name}/tag/{start}", {"tag": tag})
                 elif verb == "move":
                     move = {"fromRepo": f"t/{name}", "toRepo": f"t/{words[0]}"}
                     node_door(site).request("POST", "/api/repos/move", move)
@@ -135,3 +136,15 @@ def test_a_moved_tag_deletes_nothing_that_an_ordinary_deletion_would_leave(world
     new = lose_and_replay(world, shared, lost, acts(last="push v3 other", pin="main"), 3, "A second replay may")
     same(new.pull("t/last@best")["w"], b"v1", "the last copy has")
     expect_mains(new, pin="v2", idle="commit")
+
+
+def test_tags_that_swap_or_take_a_versions_name_arrive_by_the_second_replay(world):
+    old, new = pair(world)
+    acts(commit="push v1", pushed="push v1, push v2", swap="push v1, tag a, push v2, tag b")(old)
+    lose(old, new, acts(commit="commit, delete v1, tag v1", pushed="delete v1, tag v1",
+                        swap="delete a, delete b, tag a v2, tag b v1"), acts())
+    for status in (3, 0):
+        old("site", "orphans", "replay", "--if-unchanged", "--save-skipped", world.path("saved"), status=status)
+    wanted = {("commit", "v1"): b"commit", ("pushed", "v1"): b"v2", ("swap", "a"): b"v2", ("swap", "b"): b"v1"}
+    same({(name, tag): node_door(new).get(f"/t/{name}/resolve/{tag}/w").body for name, tag in wanted}, wanted,
+         "the tags have")
