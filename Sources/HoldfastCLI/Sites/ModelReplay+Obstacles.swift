@@ -64,6 +64,16 @@ extension ModelReplay {
         return Obstacle(reason: "It would become the latest version in place of \(choice), which is skipped.")
     }
 
+    /// Whether this site has moved a tag to this version, and the primary has put that tag nowhere else. The tag is then
+    /// missing or stale, and nothing tells whether the primary or an earlier replay has caused that.
+    func leavesTagBehind(skipping model: ModelVersion) async throws -> Bool {
+        guard let tag = model.resolvable.tag else { return false }
+        let all: [ModelVersion] = try await global.withStore { try await $0.everyVersion(of: model.name) }
+        let holders = all.filter { $0.resolvable.tag ?? $0.version == tag }
+        return holders.contains { branch.models[$0.reference] == .delete }
+            && holders.allSatisfy { $0.isDeleted || branch.models[$0.reference] == .delete }
+    }
+
     private func wouldBecomeLatest(_ version: ModelVersion) async throws -> Bool {
         var live = version
         live.isDeleted = false

@@ -58,6 +58,7 @@ struct ModelReplay {
                 if found == nil { found = try await bring(model, ifLatest: expected, &document) }
                 guard let found else { continue }
                 document.modelsSkipped.append("\(model.reference)")
+                if try await leavesTagBehind(skipping: model) { document.modelsUndecided.append("\(model.reference)") }
                 try await rescue(model, because: found.reason)
                 if found.needsRescue, rescueDirectory == nil { document.modelsLacking.append("\(model.reference)") }
             } catch let error as HoldfastError where error.code == .notFound {
@@ -130,7 +131,8 @@ struct ModelReplay {
             else { throw error }
             _ = try await global.withStore { try await $0.deleteModel(earlier.reference) }
             StandardError.line("Deleted \(earlier.reference) to move the tag \(tag) to \(model.reference).")
-            // A task of its own, so that the tag comes back even if the command is cancelled.
+            // A task of its own, so that the tag comes back even if this task is cancelled. After a signal, the next
+            // replay reports the tag as undecided.
             do { try await bring() } catch {
                 _ = try await Task { [global] in
                     try await global.withStore { try await $0.undeleteModel(earlier.reference) }

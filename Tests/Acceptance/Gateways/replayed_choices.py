@@ -148,3 +148,12 @@ def test_tags_that_swap_or_take_a_versions_name_arrive_by_the_second_replay(worl
     wanted = {("commit", "v1"): b"commit", ("pushed", "v1"): b"v2", ("swap", "a"): b"v2", ("swap", "b"): b"v1"}
     same({(name, tag): node_door(new).get(f"/t/{name}/resolve/{tag}/w").body for name, tag in wanted}, wanted,
          "the tags have")
+
+
+def test_a_tag_that_is_left_half_moved_is_undecided(world):
+    """The primary's steps are those that an interrupted replay leaves, and a failed one."""
+    names = ("cut", "failed")
+    lose_and_replay(world, acts(**dict.fromkeys(names, "push v1, tag z, push v2")),
+                    acts(**dict.fromkeys(names, "delete z, tag z")),
+                    acts(cut="delete z", failed="delete z, undelete z"),
+                    3, '"modelsUndecided":["t/cut@z-0.hub.1","t/failed@z-0.hub.1"]', ["--json"])
