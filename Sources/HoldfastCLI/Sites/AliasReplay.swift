@@ -31,7 +31,10 @@ struct AliasReplay {
                 guard [.notFound, .preconditionFailed, .alreadyExists, .resourceExhausted].contains(error.code) else {
                     throw error
                 }
-                obstacle = error.message
+                // A missing version is the primary's choice, or the replay has reported it already.
+                let isRefused = error.code != .notFound
+                if isRefused { document.modelsUndecided.append("\(reference)") }
+                obstacle = (isRefused ? "The primary has refused it. A second replay may set it. " : "") + error.message
             }
             if let obstacle {
                 StandardError.line("Skipped the alias \(reference). \(obstacle)")

@@ -97,7 +97,8 @@ extension ModelReplay {
         guard case (let there?, true) = found, !there.isDeleted else {
             // `replacingTag` may have deleted it.
             if !deleted.contains(reference) {
-                StandardError.line("Skipped \(reference), which was deleted here")
+                let reason = found.0?.isDeleted == false ? ". It stays, because it was pushed or undeleted since." : ""
+                StandardError.line("Skipped \(reference), which was deleted here\(reason)")
             }
             return
         }

@@ -157,3 +157,17 @@ def test_a_tag_that_is_left_half_moved_is_undecided(world):
                     acts(**dict.fromkeys(names, "delete z, tag z")),
                     acts(cut="delete z", failed="delete z, undelete z"),
                     3, '"modelsUndecided":["t/cut@z-0.hub.1","t/failed@z-0.hub.1"]', ["--json"])
+
+
+def test_an_alias_that_the_primary_refuses_is_undecided_until_a_replay_sets_it(world):
+    """The alias takes the name of a tag, which the first replay deletes only at its end."""
+    def lost(site):
+        acts(n="delete z-0.hub.1")(site)
+        site("model", "alias", "set", "t/n", "z", "v1")
+
+    old, new = pair(world)
+    acts(m="push v1, tag z, push v2, delete z, tag z, move n")(old)
+    lose(old, new, lost, acts())
+    for status in (3, 0):
+        old("site", "orphans", "replay", "--if-unchanged", status=status)
+    same(new.pull("t/n@z")["w"], b"v1", "the alias has")
