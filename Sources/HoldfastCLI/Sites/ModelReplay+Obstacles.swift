@@ -74,6 +74,13 @@ extension ModelReplay {
             && holders.allSatisfy { $0.isDeleted || branch.models[$0.reference] == .delete }
     }
 
+    /// Whether this site has deleted an alias or a tag that had the name of this version.
+    func hasFreedName(of model: ModelVersion) async throws -> Bool {
+        let live = try await global.withStore { try await $0.models(named: model.name) }
+        return branch.aliases[model.reference] != nil
+            || live.contains { $0.resolvable.tag == model.version && branch.models[$0.reference] == .delete }
+    }
+
     private func wouldBecomeLatest(_ version: ModelVersion) async throws -> Bool {
         var live = version
         live.isDeleted = false

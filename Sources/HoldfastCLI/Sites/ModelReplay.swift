@@ -99,13 +99,14 @@ struct ModelReplay {
             }
             if let replaced { deleted.insert(replaced) }
         } catch let error as HoldfastError where error.code == .alreadyExists {
-            guard let tag = model.resolvable.tag else {
+            // Only a name that the primary has taken by itself is a plain conflict.
+            guard try await hasFreedName(of: model) || model.resolvable.tag != nil else {
                 return Obstacle(reason: error.message, needsRescue: there == nil)
             }
             document.modelsUndecided.append("\(reference)")
             return Obstacle(
-                reason: "The name \(tag) is not free at the primary. A second replay may bring it.",
-                needsRescue: there == nil)
+                reason: "Its name is not free at the primary. A second replay may bring it. If not, delete the tag "
+                    + "or the alias \(model.resolvable.tag ?? model.version) first.", needsRescue: there == nil)
         }
         if model.retired {
             try await global.withStore { store in try await store.retire(reference) }

@@ -139,7 +139,7 @@ def test_a_replay_does_not_take_main_or_a_tag_back(world):
     old("site", "orphans", "replay", "--if-unchanged", status="failure", says="quota")
     same(tagged(door, "left"), b"base of left", "after a refused replay, the tag has")
     new("access", "quota", "delete", "team/*")
-    old("site", "orphans", "replay", "--if-unchanged", says="The primary has changed the tag moved")
+    old("site", "orphans", "replay", "--if-unchanged", status=3, says="The primary has changed the tag moved")
     same([tagged(door, "moved"), tagged(door, "left")], [b"newest", b"orphan 3"], "the tags have")
     door.get("/team/m/resolve/deleted/a", status=404)
     same(load(door, NAME, "refs/heads/dev"), dev, "the upstream's other branch has")

@@ -171,3 +171,10 @@ def test_an_alias_that_the_primary_refuses_is_undecided_until_a_replay_sets_it(w
     for status in (3, 0):
         old("site", "orphans", "replay", "--if-unchanged", status=status)
     same(new.pull("t/n@z")["w"], b"v1", "the alias has")
+
+
+def test_a_version_that_waits_for_the_name_of_a_deleted_tag_or_alias_is_undecided(world):
+    shared = acts(tag="push v1, push v2, delete v2, tag v2", alias="push v1, main v1")
+    lost = acts(tag="delete v2-0.hub.1, undelete v2", alias="main, push main")
+    lose_and_replay(world, shared, lost, acts(), 3, '"modelsUndecided":["t/alias@main","t/tag@v2"]',
+                    ["--json", "--save-skipped", world.path("saved")])
