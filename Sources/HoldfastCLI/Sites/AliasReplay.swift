@@ -104,6 +104,7 @@ struct AliasReplay {
         if case .publish(let own) = branch.models[target], try await store.resolve(target).root != own.root {
             return "The primary has other files under the name \(target)."
         }
+        guard try await store.resolve(target).version == version else { return "\(target) is an alias at the primary." }
         if models.isRetiredByPrimary(try await store.resolve(target)) {
             document.modelsUndecided.append("\(target)")
             return "\(target) is retired at the primary."

@@ -41,7 +41,9 @@ extension ModelReplay {
                 }
                 if !dueRetirements.contains(reference) {
                     try await delete(reference, isNeeded: isNeeded, head: head, &document)
-                } else if try await !atPrimary(reference).1 && head == reference || isNeeded {
+                } else if try await !atPrimary(reference).1 && head == reference || isNeeded
+                    || hasWaitingChild(reference, document)
+                {
                     document.leave(reference, undone: "retire")
                 } else {
                     try await global.withStore { try await $0.retire(reference) }
@@ -49,6 +51,14 @@ extension ModelReplay {
                     document.modelsPushed += 1
                 }
             }
+        }
+    }
+
+    /// Whether a second replay is to bring a child of this version. It would take a retirement for the primary's.
+    private func hasWaitingChild(_ parent: ModelReference, _ document: ReplayDocument) -> Bool {
+        skipped.contains {
+            $0.name == parent.name && $0.labels[Resolver.parentLabel] == parent.version
+                && document.modelsUndecided.contains("\($0.reference)")
         }
     }
 
@@ -125,6 +135,13 @@ extension ModelReplay {
             }
             guard isDeleted else { return skip(because: "another commit may need it") }
         } else {
+            // An undelete must bring it back retired.
+            let retires = branch.retirements.contains(reference) && !there.retired
+            if retires {
+                try await global.withStore { try await $0.retire(reference) }
+                retired.insert(reference)
+            }
+            let head = retires && head == reference ? try await latest(of: there.name)?.reference : head
             do {
                 _ = try await global.withStore { store in
                     let checks = try await store.home(of: there.name).keepsBranchesApart && there.fetchedCommit == nil

@@ -31,6 +31,8 @@ struct ReplayPlan {
         fileprivate(set) var models: [ModelReference: ModelStep] = [:]
         /// Each version as the branch has first shown it, also if it has deleted that version later.
         fileprivate(set) var firsts: [ModelReference: ModelVersion] = [:]
+        /// The versions that this branch has retired, also if it has deleted them later.
+        fileprivate(set) var retirements: Set<ModelReference> = []
         /// The last change of each alias.
         fileprivate(set) var aliases: [ModelReference: SiteOrphan.AliasMove] = [:]
         /// The versions and aliases that a later branch has changed. Its word counts, also if it leaves no trace at the
@@ -135,6 +137,7 @@ struct ReplayPlan {
                 case .published(let model):
                     take(.publish(model), model.name, model.version)
                     firsts[model.reference] = model
+                    if model.retired { retirements.insert(model.reference) }
                     if model.version == Resolver.main { pinned.insert(model.name) }
                 case .deleted(let name, let version): take(.delete, name, version)
                 case .alias(let move):

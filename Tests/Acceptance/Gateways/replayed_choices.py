@@ -178,3 +178,14 @@ def test_a_version_that_waits_for_the_name_of_a_deleted_tag_or_alias_is_undecide
     lost = acts(tag="delete v2-0.hub.1, undelete v2", alias="main, push main")
     lose_and_replay(world, shared, lost, acts(), 3, '"modelsUndecided":["t/alias@main","t/tag@v2"]',
                     ["--json", "--save-skipped", world.path("saved")])
+
+
+def test_a_retirement_outlasts_a_deletion_and_blocks_no_second_replay(world):
+    old, new = pair(world)
+    acts(gone="push v1, push v2", late="push v1, push v2, push v3")(old)
+    lose(old, new, acts(gone="retire v2, delete v2", late="delete v1, tag v1 v2, retire v2"), acts())
+    for status in (3, 0):
+        old("site", "orphans", "replay", "--if-unchanged", status=status)
+    acts(gone="undelete v2", late="delete v3")(new)
+    expect_mains(new, gone="v1", late=404)
+    same(node_door(new).get("/t/late/resolve/v1/w").body, b"v2", "the tag has")
