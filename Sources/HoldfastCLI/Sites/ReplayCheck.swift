@@ -43,6 +43,10 @@ struct ReplayCheck {
     func finish(at store: Store) async throws(HoldfastError) -> ReplayDocument {
         var document = ReplayDocument()
         for (name, (theirs, own, versions, withdrawn)) in before.sorted(by: { $0.key < $1.key }) {
+            for version in try await store.storedVersions(of: name) where lacksRetirement(version) {
+                document.modelsUndecided.append("\(version.reference)")
+                StandardError.line("This site has retired \(version.reference), but it is not retired at the primary.")
+            }
             let after = Heads(try await store.everyVersion(of: name))
             if after.main != after.latest || theirs.main != theirs.latest, after.main?.root != theirs.main?.root {
                 StandardError.line(
@@ -65,6 +69,12 @@ struct ReplayCheck {
             }
         }
         return document
+    }
+
+    /// Whether this site has retired and then deleted the version, and the primary lacks the retirement.
+    private func lacksRetirement(_ version: ModelVersion) -> Bool {
+        !version.retired && branch.retirements.contains(version.reference)
+            && branch.models[version.reference] == .delete && branch.firsts[version.reference]?.root == version.root
     }
 
     /// The versions that this site has left alone, as they were when the sites parted.

@@ -189,3 +189,10 @@ def test_a_retirement_outlasts_a_deletion_and_blocks_no_second_replay(world):
     acts(gone="undelete v2", late="delete v3")(new)
     expect_mains(new, gone="v1", late=404)
     same(node_door(new).get("/t/late/resolve/v1/w").body, b"v2", "the tag has")
+
+
+def test_a_retirement_that_is_skipped_with_its_deletion_is_undecided(world):
+    shared = acts(held="push v1, push v2", idle="push v1, push v2, delete v2")
+    lost = acts(held="retire v2, delete v2, push v3", idle="undelete v2, retire v2, delete v2")
+    lose_and_replay(world, shared, lost, acts(held="push v3 other"), 3, '"modelsUndecided":["t/held@v2","t/idle@v2"]',
+                    ["--json"])
