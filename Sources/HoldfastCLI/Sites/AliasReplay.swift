@@ -73,7 +73,7 @@ struct AliasReplay {
         if last?.version == move.version { return "The primary has it in this state already." }
         if let last, last.revision > branch.parted { return "The primary has changed it meanwhile." }
         if branch.overruled.contains(ModelReference(name: move.name, version: move.alias)) {
-            return "This site has changed it again before a later failover."
+            return "Orphans of a later failover have changed the same alias."
         }
         // Without that alias, `main` is `latest`.
         if move.alias == Resolver.main, last?.version == nil,

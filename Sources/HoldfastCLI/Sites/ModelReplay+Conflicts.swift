@@ -41,8 +41,8 @@ extension ModelReplay {
         )
     }
 
-    /// A version with exactly these files that the primary has withdrawn, in the same model or in one that this site has
-    /// moved there. It does not count if the latest version of its model still has these files.
+    /// Finds a withdrawn version with the same files. After a move, it also searches the model's old name.
+    /// Files that the latest version still has do not count as withdrawn.
     func withdrawnTwin(of model: ModelVersion, at store: Store) async throws(HoldfastError) -> ModelReference? {
         let sources = branch.models.filter {
             $1 == .delete && $0.version == model.version && branch.firsts[$0]?.root == model.root
@@ -117,7 +117,7 @@ extension ModelReplay {
         if model.version == Resolver.main {
             let new = try await global.withStore { try await branch.newLatest(of: model.name, lacking: hidden, at: $0) }
             if try await head(of: model.name).isContested || new != nil {
-                return "It would become main, but the two sites differ in other versions of the model."
+                return "It would become main, but the two sites have conflicting changes to this model."
             }
         }
         guard model.resolvable.ref == nil, !model.retired else { return nil }

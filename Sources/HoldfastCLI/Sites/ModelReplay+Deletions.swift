@@ -87,7 +87,7 @@ extension ModelReplay {
         }
     }
 
-    /// A model that this site has pushed and deleted leaves no trace at the primary.
+    /// Warns if this site has pushed and deleted a model. The primary then does not know that its name is private.
     private func warnIfNeverPushed(_ name: String) async throws {
         guard branch.firsts.contains(where: { $0.name == name && $1.fetched == nil }),
             try await !global.withStore({ try await $0.home(of: name).wasPushed })
@@ -107,8 +107,9 @@ extension ModelReplay {
         guard case (let there?, true) = found, !there.isDeleted else {
             // `replacingTag` may have deleted it.
             if !deleted.contains(reference) {
-                let reason = found.0?.isDeleted == false ? ". It stays, because it was pushed or undeleted since." : ""
-                StandardError.line("Skipped \(reference), which was deleted here\(reason)")
+                let reason =
+                    found.0?.isDeleted == false ? " It stays, because somebody has pushed or undeleted it." : ""
+                StandardError.line("Skipped \(reference), which was deleted here.\(reason)")
             }
             return
         }

@@ -3,7 +3,7 @@ internal import Holdfast
 
 // These functions decide whether a version may go to the primary. They only read.
 extension ModelReplay {
-    /// Whether the replay will skip this version, as far as reads can tell.
+    /// Predicts whether the replay will skip this version. A push can still fail later.
     func isBlocked(_ model: ModelVersion) async throws -> Bool {
         if try await obstacle(to: model) != nil { return true }
         guard model.resolvable.ref == nil, model.fetchedCommit == nil else { return false }
@@ -22,7 +22,7 @@ extension ModelReplay {
         let taken = Self.obstacle(to: model, in: there, isUnchanged: isUnchanged)
         guard there?.isDeleted != false else { return taken }
         if there == nil, branch.overruled.contains(model.reference) {
-            return Obstacle(reason: "This site has changed a version of that name again before a later failover.")
+            return Obstacle(reason: "Orphans of a later failover have changed a version of the same name.")
         }
         if there?.root ?? model.root == model.root, let tag = model.resolvable.tag,
             try await hasChanged(tag, of: model.name)
@@ -40,7 +40,7 @@ extension ModelReplay {
             return Obstacle(reason: reason, needsRescue: model.fetchedCommit == nil)
         }
         guard model.retired, let there, try await wouldBecomeLatest(there) else { return nil }
-        return Obstacle(reason: "It is retired here, and an undelete would make it the latest version for a moment.")
+        return Obstacle(reason: "This site has retired it. Undeleting it would briefly make it the latest version.")
     }
 
     /// Why the primary's version of the same name is in the way.

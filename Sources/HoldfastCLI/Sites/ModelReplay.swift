@@ -4,9 +4,9 @@ internal import Holdfast
 /// Repeats the last change of each version of one branch at the primary.
 ///
 /// Invariants:
-/// 1. A version becomes `latest` only on the way to the version that this site had chosen. If the replay ends
-///    anywhere else, `ReplayCheck` reports the model as undecided.
-/// 2. The replay looks at the primary again just before each write.
+/// 1. The replay makes a version `latest` only if it expects this site's last `main` to arrive too. `ReplayCheck`
+///    verifies the result.
+/// 2. Before each write, the replay checks again whether the primary has changed the model.
 struct ModelReplay {
     /// Why a version is skipped.
     struct Obstacle {
@@ -26,7 +26,7 @@ struct ModelReplay {
     private(set) var dueRetirements: Set<ModelReference> = []
     /// The versions that this run has not brought.
     private(set) var skipped: [ModelVersion] = []
-    /// In a dry run, the versions that would have arrived by now.
+    /// The versions that a dry run has accepted so far.
     private(set) var assumed: [ModelVersion] = []
     /// `Branch.behindMain`.
     let hidden: Set<ModelReference>
@@ -132,8 +132,8 @@ struct ModelReplay {
             else { throw error }
             _ = try await global.withStore { try await $0.deleteModel(earlier.reference) }
             StandardError.line("Deleted \(earlier.reference) to move the tag \(tag) to \(model.reference).")
-            // A task of its own, so that the tag comes back even if this task is cancelled. After a signal, the next
-            // replay reports the tag as undecided.
+            // The undelete runs in a separate task, so cancellation cannot stop it. If a signal ends the process here,
+            // the next replay reports the tag as undecided.
             do { try await bring() } catch {
                 _ = try await Task { [global] in
                     try await global.withStore { try await $0.undeleteModel(earlier.reference) }

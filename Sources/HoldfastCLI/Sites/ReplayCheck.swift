@@ -39,7 +39,7 @@ struct ReplayCheck {
         }
     }
 
-    /// Looks at the primary after the replay, and reports every other result as undecided.
+    /// Checks the primary after the replay. Reports a wrong `main` or `latest`, and a missing retirement, as undecided.
     func finish(at store: Store) async throws(HoldfastError) -> ReplayDocument {
         var document = ReplayDocument()
         for (name, (theirs, own, versions, withdrawn)) in before.sorted(by: { $0.key < $1.key }) {

@@ -35,8 +35,8 @@ struct ReplayPlan {
         fileprivate(set) var retirements: Set<ModelReference> = []
         /// The last change of each alias.
         fileprivate(set) var aliases: [ModelReference: SiteOrphan.AliasMove] = [:]
-        /// The versions and aliases that a later branch has changed. Its word counts, also if it leaves no trace at the
-        /// primary.
+        /// The versions and aliases that a later branch has changed. The later change wins, even if it needs no write at
+        /// the primary.
         fileprivate(set) var overruled: Set<ModelReference> = []
         /// The models to which this branch has given an alias or a version `main` at any time.
         private var pinned: Set<String> = []

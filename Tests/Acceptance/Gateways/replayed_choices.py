@@ -47,7 +47,7 @@ def test_older_orphans_do_not_overrule_newer_ones_that_leave_no_trace(world):
     lose(old, new, acts(back="push v2", kept="delete v2", alias="main v2"), acts())
     new("site", "switchover")
     lose(old, new, acts(back="push v2, delete v2", kept="delete v2, undelete v2", alias="main v2, main v1"), acts())
-    old("site", "orphans", "replay", "--if-unchanged", status=3, says="before a later failover")
+    old("site", "orphans", "replay", "--if-unchanged", status=3, says="Orphans of a later failover")
     expect_mains(new, back="v1", kept="v2", alias="v1")
 
 
