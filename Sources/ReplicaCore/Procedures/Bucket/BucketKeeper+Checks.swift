@@ -23,7 +23,8 @@ extension BucketKeeper {
         var listing: Listing?
         await whileLeading("list the bucket", every: min(settings.checkMilliseconds, settings.lookMilliseconds)) {
             _, record in
-            [record.listedAt == 0 ? record.losses + 1 : 0]
+            // A request that comes right after a listing looks like the one before it. So an open request is always new.
+            [record.listedAt == 0 ? milliseconds : 0]
         } work: { record, _ throws(Refusal) in
             guard !record.isLeaving, record.listedAt == 0 || isDue(since: record.listedAt) else { return listing = nil }
             var own = try await beginListing(record)
