@@ -78,7 +78,7 @@ import Testing
         #expect(branch.decides("d/a") && branch.decides("d/x") && !branch.decides("f"))
     }
 
-    @Test func `versions are replayed as they were last`() throws {
+    @Test func `each model has its own history`() throws {
         let plan = try plan([
             (
                 5,
@@ -90,10 +90,9 @@ import Testing
             )
         ])
         #expect(
-            plan.branches.first?.models == [
-                ModelReference(name: "m", version: "1"): .delete,
-                ModelReference(name: "m", version: "2"): .publish(model("m", "2")),
-                ModelReference(name: "n", version: "7"): .delete,
+            plan.branches.first?.histories == [
+                "m": [.deleted(name: "m", version: "1"), .published(model("m", "2")), .published(model("m", "1"))],
+                "n": [.deleted(name: "n", version: "7")],
             ])
     }
 }

@@ -1,188 +1,192 @@
-internal import Primitives
 internal import Holdfast
+internal import Primitives
 
-/// Repeats the last change of each version of one branch at the primary.
-///
-/// Invariants:
-/// 1. The replay makes a version `latest` only if it expects this site's last `main` to arrive too. `ReplayCheck`
-///    verifies the result.
-/// 2. Before each write, the replay checks again whether the primary has changed the model.
+/// Repeats one branch's changes to versions and aliases: it reads the primary, plans, writes, and reads again.
+/// The report comes from the last plans, which have no step left.
 struct ModelReplay {
-    /// Why a version is skipped.
-    struct Obstacle {
-        var reason: String
-        /// Whether the replay fails unless it saves the version's files.
-        var needsRescue = true
+    /// A plan is used for this many times as long as it took to make. So it is nearly always fresh, and planning takes
+    /// a fixed share of the time.
+    private static let planLifetime = 4
+
+    private let branch: ReplayPlan.Branch
+    private let store: Store
+    private let global: GlobalOptions
+    /// Gets the versions that are skipped.
+    private let rescueDirectory: String?
+    private var models: [String: DivergedModel] = [:]
+    private var refused: [String: [DivergedModel.Step: ReplaySkip]] = [:]
+    private var skips: [String: [(step: DivergedModel.Step, skip: ReplaySkip)]] = [:]
+
+    init(branch: ReplayPlan.Branch, store: Store, global: GlobalOptions, rescueDirectory: String?) {
+        (self.branch, self.store, self.global, self.rescueDirectory) = (branch, store, global, rescueDirectory)
     }
 
-    let branch: ReplayPlan.Branch
-    let global: GlobalOptions
-    /// Gets the versions whose names are taken.
-    let rescueDirectory: String?
-    /// The versions that this run has retired or deleted. They are no withdrawals of the primary.
-    var retired: Set<ModelReference> = []
-    var deleted: Set<ModelReference> = []
-    /// The versions that the primary has, and that are retired together with the deletions.
-    private(set) var dueRetirements: Set<ModelReference> = []
-    /// The versions that this run has not brought.
-    private(set) var skipped: [ModelVersion] = []
-    /// The versions that a dry run has accepted so far.
-    private(set) var assumed: [ModelVersion] = []
-    /// `Branch.behindMain`.
-    let hidden: Set<ModelReference>
-
-    init(branch: ReplayPlan.Branch, global: GlobalOptions, rescueDirectory: String?) {
-        (self.branch, self.global, self.rescueDirectory) = (branch, global, rescueDirectory)
-        hidden = branch.behindMain
-    }
-
-    /// Repeats the pushes and undeletes in their order.
-    ///
-    /// - Parameter behindMain: takes only the versions of `Branch.behindMain`, or else all others.
-    mutating func publish(behindMain: Bool, _ document: inout ReplayDocument) async throws {
-        let models = branch.published.filter { hidden.contains($0.reference) == behindMain }
-        // A dry run finds the models whose chosen version will not arrive. Keeps (1).
-        var trial = self
-        for model in models {
-            if try await trial.isBlocked(model) { trial.skipped.append(model) } else { trial.assumed.append(model) }
-        }
-        let missing = branch.choices(among: trial.skipped)
-        for model in models {
-            document.models += 1
-            let expected = try await condition(forPushing: model)
-            do {
-                var found = try await obstacle(to: model)
-                if found == nil, let choice = missing[model.name] {
-                    found = try await obstacle(to: model, without: choice)
-                }
-                if found == nil { found = try await bring(model, ifLatest: expected, &document) }
-                guard let found else { continue }
-                document.modelsSkipped.append("\(model.reference)")
-                if try await leavesTagBehind(skipping: model) { document.modelsUndecided.append("\(model.reference)") }
-                try await rescue(model, because: found.reason)
-                if found.needsRescue, rescueDirectory == nil { document.modelsLacking.append("\(model.reference)") }
-            } catch let error as HoldfastError where error.code == .notFound {
-                document.modelsLacking.append("\(model.reference)")
-                StandardError.line("Skipped \(model.reference). \(error.message)")
-            } catch let error as HoldfastError where error.code == .preconditionFailed && expected != nil {
-                // A policy refuses with the same code.
-                guard try await condition(forPushing: model) != expected else { throw error }
-                document.modelsLacking.append("\(model.reference)")
-                StandardError.line("Skipped \(model.reference). The latest version has just changed, so replay again.")
+    mutating func run() async throws -> ReplayDocument {
+        let names = branch.histories.keys.sorted()
+        for name in names { try await read(name) }
+        let before = models.mapValues(\.theirs.heads)
+        let related = try await relate()
+        // The deletions of a moved model wait for its copies.
+        var hasTried: Bool
+        repeat {
+            hasTried = false
+            for name in names {
+                while try await advance(name, beside: related[name] ?? []) { hasTried = true }
             }
-            skipped.append(model)
+        } while hasTried
+        var document = ReplayDocument()
+        for model in names.compactMap({ models[$0] }) {
+            try await report(model, from: before[model.name], &document)
         }
+        try await reportMoves(&document)
+        return document
     }
 
-    /// Pushes or undeletes a version. Returns the reason if the primary refuses its name.
-    private mutating func bring(
-        _ model: ModelVersion, ifLatest condition: ModelAlias.Condition?, _ document: inout ReplayDocument
-    ) async throws -> Obstacle? {
-        let reference = model.reference
-        let (there, isUnchanged) = try await atPrimary(reference)
-        if let obstacle = Self.obstacle(to: model, in: there, isUnchanged: isUnchanged) { return obstacle }
-        if let there, !there.isDeleted {
-            if model.retired, !there.retired {
-                dueRetirements.insert(reference)
-            } else {
-                StandardError.line("Skipped \(reference). The primary has it already.")
-            }
-            return nil
-        }
-        do {
-            let replaced = try await replacingTag(with: model, &document) {
-                guard let there else { return try await push(model, ifLatest: condition) }
-                try await global.withStore { (store) async throws -> Void in
-                    if condition != nil { return try await store.undelete(there, ifLatest: condition) }
-                    try await store.undeleteModel(reference)
-                }
-            }
-            if let replaced { deleted.insert(replaced) }
-        } catch let error as HoldfastError where error.code == .alreadyExists {
-            // Only a name that the primary has taken by itself is a plain conflict.
-            guard try await hasFreedName(of: model) || model.resolvable.tag != nil else {
-                return Obstacle(reason: error.message, needsRescue: there == nil)
-            }
-            document.modelsUndecided.append("\(reference)")
-            return Obstacle(
-                reason: "Its name is not free at the primary. A second replay may bring it. If not, delete the tag "
-                    + "or the alias \(model.resolvable.tag ?? model.version) first.", needsRescue: there == nil)
-        }
-        if model.retired {
-            try await global.withStore { store in try await store.retire(reference) }
-            retired.insert(reference)
-        }
-        document.modelsPushed += 1
-        return nil
+    /// The reads are linearizable, so the primary answers them.
+    private mutating func read(_ name: String) async throws(HoldfastError) {
+        let (versions, events) = (try await store.everyVersion(of: name), try await store.log(of: name))
+        guard models[name]?.see(versions, events) == nil else { return }
+        models[name] = DivergedModel(
+            name, parted: branch.parted, history: branch.histories[name, default: []].reversed(),
+            overruled: branch.overruled[name] ?? [], versions: versions, events: events)
     }
 
-    /// Brings a version to the primary. A tag has only one, so this repeats the deletion of the earlier one if nothing
-    /// else is in the way, and returns that one.
-    private func replacingTag(
-        with model: ModelVersion, _ document: inout ReplayDocument, bring: () async throws -> Void
-    ) async throws -> ModelReference? {
-        do {
-            try await bring()
-            return nil
-        } catch let error as HoldfastError where error.code == .alreadyExists {
-            guard let tag = model.resolvable.tag,
-                let earlier = try await global.withStore({ try await $0.models(named: model.name) }).first(where: {
-                    $0.resolvable.tag ?? $0.version == tag
-                }), try await mayDeleteEarly(earlier, for: model)
-            else { throw error }
-            _ = try await global.withStore { try await $0.deleteModel(earlier.reference) }
-            StandardError.line("Deleted \(earlier.reference) to move the tag \(tag) to \(model.reference).")
-            // The undelete runs in a separate task, so cancellation cannot stop it. If a signal ends the process here,
-            // the next replay reports the tag as undecided.
-            do { try await bring() } catch {
-                _ = try await Task { [global] in
-                    try await global.withStore { try await $0.undeleteModel(earlier.reference) }
-                }.value
-                throw error
+    /// Finds the families, and for each model the others on which its plan depends.
+    private mutating func relate() async throws(HoldfastError) -> [String: Set<String>] {
+        var related: [String: Set<String>] = [:]
+        let changed = models.values.flatMap(\.ownVersions)
+        let made = Dictionary(grouping: changed.filter { !$0.isDeleted || isMadeHere($0) }, by: \.root)
+        for source in changed where source.isDeleted && !source.isPartial {
+            for copy in made[source.root] ?? [] {
+                related[source.name, default: []].insert(copy.name)
+                guard source.isMoved(to: copy) else { continue }
+                let family = Set([source.name, copy.name].flatMap { (models[$0]?.family ?? []).union([$0]) })
+                for name in family { models[name]?.family = family }
             }
-            document.modelsPushed += 1
-            return earlier.reference
         }
+        // The primary may have fetched the same commit under another name.
+        let fetched = Dictionary(grouping: changed.filter { $0.fetched != nil }, by: \.fetchedCommit)
+        for version in fetched.isEmpty ? [] : try await store.withListings(of: nil, .linearizable)
+        where version.isDeleted || version.retired {
+            for own in fetched[version.fetchedCommit] ?? [] { related[own.name, default: []].insert(version.name) }
+        }
+        return related.merging(models.mapValues(\.family)) { $0.union($1) }
     }
 
-    /// A push from a directory would leave some names out, so this one copies the files as streams.
-    private func push(_ version: ModelVersion, ifLatest: ModelAlias.Condition?) async throws {
-        var labels = version.labels
-        if let listing = version.fetched, listing.revision != nil {
-            let there = try await global.withStore { try await $0.withListings(of: version.name, .linearizable) }
-            let newer = there.filter {
-                $0.publishedMilliseconds > version.publishedMilliseconds && branch.models[$0.reference] == nil
-            }.sorted { $0.revision < $1.revision }
-            labels.merge(listing.labels(leaving: [], joining: newer.compactMap(\.fetched))) { $1 }
-        }
-        var options = PushOptions(version: version.version, message: version.message, labels: labels)
-        (options.isRetired, options.ifLatest, options.isCopy) = (version.retired, ifLatest, ifLatest != nil)
-        // This takes two clients: a client that has gone to the primary would not find the chunks.
-        try await global.withStore { [options] here in
-            let model = try await here.open(version)
-            let files = model.files.map { FileSource(path: $0.path, copying: $0.path, of: model) }
-            _ = try await global.withStore { try await $0.push(files, as: version.name, options: options) }
-        }
+    private func isMadeHere(_ version: ModelVersion) -> Bool {
+        models[version.name]?.made.contains(version.version) == true
     }
 
-    private func rescue(_ model: ModelVersion, because obstacle: String) async throws {
+    /// Makes a plan, and follows it while it is fresh. Returns false if it had no step.
+    private mutating func advance(_ name: String, beside related: Set<String>) async throws -> Bool {
+        let begun = ContinuousClock.now
+        let home = try await store.home(of: name)
+        let others = related.union(home.pushed).subtracting([name]).sorted()
+        for each in others + [name] { try await read(each) }
+        guard var model = models[name] else { return false }
+        defer { models[name] = model }
+        let plan = ModelMerge(model, beside: others.compactMap { models[$0] }, refused: refused[name] ?? [:])
+        skips[name] = plan.skips
+        let end = ContinuousClock.now + begun.duration(to: .now) * Self.planLifetime
+        for step in plan.steps {
+            let skip = try await ReplayWriter(
+                model: model, store: store, global: global, hasConditions: home.keepsBranchesApart
+            ).perform(step)
+            if let skip { refused[name, default: [:]][step] = skip } else { model.finish(step) }
+            // Nothing depends on the deletion of a single file, which is the only settled refusal.
+            guard skip?.verdict ?? .settled == .settled, .now < end else { break }
+        }
+        return !plan.steps.isEmpty
+    }
+
+    // MARK: The report
+
+    private func report(_ model: DivergedModel, from before: ModelState.Heads?, _ document: inout ReplayDocument)
+        async throws
+    {
+        let (name, skipped, after) = (model.name, skips[model.name] ?? [], model.theirs.heads)
+        let moved = model.done.filter { $0 == .alias($0.word) }
+        document.models += model.ownChanges.versions.count
+        document.modelsPushed += Set(model.done.subtracting(moved).map(\.word)).count
+        document.aliases += model.ownChanges.aliases.count
+        document.aliasesMoved += moved.count
+        let handled = model.done.map(\.word) + skipped.map(\.step.word)
+        for word in model.ownChanges.versions.union(model.ownChanges.aliases).subtracting(handled).sorted() {
+            let isGone = model.own.live(word) == nil && model.own.aliases[word] == nil
+            StandardError.line(
+                "Skipped \(name)@\(word)\(isGone ? ", which was deleted here." : ". The primary has it already.")")
+        }
+        for (step, skip) in skipped { try await report(skip, of: step, in: model, &document) }
+        if after.latest != before?.latest {
+            StandardError.line(
+                "The latest version of \(name) was \(before?.latest ?? "none"), and is now \(after.latest ?? "none").")
+        }
+        if after.pin ?? before?.pin != nil, after.main != before?.main {
+            StandardError.line(
+                "The branch main of \(name) was at \(before?.main ?? "no version"), and is now at "
+                    + "\(after.main ?? "no version").")
+        }
+        if let main = model.own.heads.main, main != after.main, model.done.contains(.bring(main)) {
+            StandardError.line("\(name)@\(main) was main here. It has arrived, but is not main at the primary.")
+        }
+        guard model.own.wasPushed, !model.theirs.wasPushed, try await !store.home(of: name).wasPushed else { return }
+        StandardError.line(
+            "WARNING: The primary does not know that \(name) was pushed, so a gateway may ask its upstream for that "
+                + "name. To prevent that, push any file under that name, and delete it.")
+    }
+
+    private func report(
+        _ skip: ReplaySkip, of step: DivergedModel.Step, in model: DivergedModel, _ document: inout ReplayDocument
+    ) async throws {
+        let label = "\(model.name)@\(step.word)"
+        if skip.verdict == .undecided { document.modelsUndecided.append(label) }
+        switch step {
+        case .alias: return StandardError.line("Skipped the alias \(label). \(skip.reason)")
+        case .retire: return StandardError.line("Skipped the retirement of \(label). \(skip.reason)")
+        case .delete: return StandardError.line("Skipped the deletion of \(label). \(skip.reason)")
+        case .bring: break
+        }
+        guard skip.verdict != .lacking, let version = model.own.versions[step.word] else {
+            document.modelsLacking.append(label)
+            return StandardError.line("Skipped \(label). \(skip.reason)")
+        }
+        document.modelsSkipped.append(label)
         var advice = "Before you drop the orphans, save its files with --save-skipped DIR."
         if let rescueDirectory {
             // Two branches may have used one name.
-            let place = "\(rescueDirectory)/\(model.reference)-\(model.root.prefix(12))"
-            _ = try await global.withStore { store in try await store.pull(model, into: place) }
-            advice = "Its files are in \(place)"
+            let place = "\(rescueDirectory)/\(label)-\(version.root.prefix(12))"
+            do {
+                _ = try await global.withStore { here in try await here.pull(version, into: place) }
+                advice = "Its files are in \(place)"
+            } catch let error as HoldfastError where error.code == .notFound {
+                document.modelsLacking.append(label)
+                advice = error.message
+            }
+        } else if skip.verdict == .unsaved {
+            document.modelsLacking.append(label)
         }
-        StandardError.line("Skipped \(model.reference). \(obstacle) \(advice)")
+        StandardError.line("Skipped \(label). \(skip.reason) \(advice)")
     }
-}
 
-extension ReplayDocument {
-    /// Only a person knows whether this version should still go.
-    mutating func leave(_ reference: ModelReference, undone verb: String) {
-        modelsUndecided.append("\(reference)")
-        StandardError.line(
-            "Did not \(verb) \(reference), because the primary may still need it. "
-                + "See its changes with: holdfast model log \(reference.name)")
+    /// The replay does not follow a model that the primary has moved. Its copy lacks this site's changes.
+    private func reportMoves(_ document: inout ReplayDocument) async throws(HoldfastError) {
+        let gone = models.values.filter { branch.histories[$0.name] != nil }.flatMap { model in
+            model.withdrawn.compactMap { model.theirs.versions[$0] }.filter(\.isDeleted)
+        }
+        guard !gone.isEmpty else { return }
+        let sources = Dictionary(grouping: gone, by: \.root)
+        var moves: [String: String] = [:]
+        for copy in try await store.withListings(of: nil, .linearizable)
+        where copy.revision > branch.parted && models[copy.name]?.own.versions[copy.version]?.root != copy.root {
+            if let source = sources[copy.root]?.first(where: { $0.isMoved(to: copy) }) {
+                moves[copy.name] = source.name
+            }
+        }
+        for (new, old) in moves.sorted(by: <) {
+            document.modelsUndecided.append(new)
+            StandardError.line(
+                "The primary has moved \(old) to \(new), which lacks this site's changes to \(old). Repeat them "
+                    + "yourself. See them with: holdfast site orphans list")
+        }
     }
 }

@@ -33,7 +33,7 @@ extension OrphansCommand {
             completion: .directory, transform: TypedPath.argument)
         var directory: String?
         @Option(
-            help: ArgumentHelp("Pull the versions whose names are taken into this directory.", valueName: "dir"),
+            help: ArgumentHelp("Pull the skipped versions into this directory.", valueName: "dir"),
             completion: .directory, transform: TypedPath.argument)
         var saveSkipped: String?
         @OptionGroup(title: "Global options")
@@ -59,8 +59,6 @@ extension OrphansCommand {
             plan.finish()
             var document = ReplayDocument()
             document.tokensRevoked = try await global.withStore { try await access.run(at: $0) }
-            let names = Set(plan.branches.flatMap(\.models.keys).map(\.name))
-            let before = try await latest(of: names)
             // The newest branch comes first. The older ones then find these keys changed, and leave them as they are.
             for (place, branch) in plan.branches.enumerated().reversed() {
                 let later = plan.branches[(place + 1)...]
@@ -68,12 +66,12 @@ extension OrphansCommand {
                     try await global.withStore { store in
                         try await KeyReplay(branch: branch, later: later, store: store).run()
                     })
-                try await replayModels(of: branch, &document)
-            }
-            let after = try await latest(of: names)
-            for name in names.sorted() where after[name] != before[name] {
-                StandardError.line(
-                    "The latest version of \(name) was \(before[name] ?? "none"), and is now \(after[name] ?? "none").")
+                document.add(
+                    try await global.withStore { store in
+                        var models = ModelReplay(
+                            branch: branch, store: store, global: global, rescueDirectory: saveSkipped)
+                        return try await models.run()
+                    })
             }
             document.modelsNotFreed = try await warn(of: freed)
             document.modelsUndecided = Set(document.modelsUndecided).sorted()
@@ -93,22 +91,6 @@ extension OrphansCommand {
                         "The sites may disagree about \(document.modelsUndecided.joined(separator: ", ")), so decide on "
                             + "these yourself. The rest of the replay is done."))
             }
-        }
-
-        /// Pushes versions, then moves aliases, then deletes. An alias can name only a version that exists, and it
-        /// blocks the deletion of that version.
-        private func replayModels(of branch: ReplayPlan.Branch, _ document: inout ReplayDocument) async throws {
-            func aliases(_ part: AliasReplay.Part, after models: ModelReplay) async throws -> ReplayDocument {
-                try await global.withStore { try await AliasReplay(models: models, store: $0).run(part) }
-            }
-            let check = try await global.withStore { try await ReplayCheck(branch, at: $0) }
-            var models = ModelReplay(branch: branch, global: global, rescueDirectory: saveSkipped)
-            try await models.publish(behindMain: false, &document)
-            document.add(try await aliases(.settingMain, after: models))
-            try await models.publish(behindMain: true, &document)
-            document.add(try await aliases(.others, after: models))
-            try await models.delete(&document) { [models] in try await aliases(.deletingMain, after: models) }
-            document.add(try await global.withStore { try await check.finish(at: $0) })
         }
 
         private func show(_ document: ReplayDocument) {
@@ -224,15 +206,6 @@ extension ReplayPlan.KeyStep {
 }
 
 extension OrphansCommand.Replay {
-    /// What `latest` names at the primary, for those of these models that have it.
-    fileprivate func latest(of names: Set<String>) async throws -> [String: String] {
-        try await global.withStore { store in
-            var found: [String: String] = [:]
-            for name in names { found[name] = try await store.storedVersions(of: name).latest?.version }
-            return found
-        }
-    }
-
     /// A replay does nothing that cannot be undone. Returns those of these versions whose bytes the primary still keeps.
     fileprivate func warn(of freed: Set<ModelReference>) async throws -> [String] {
         var kept: [String] = []
@@ -259,13 +232,13 @@ struct ReplayDocument: Encodable {
     var keysUnknown = 0
     var models = 0
     var modelsPushed = 0
-    /// Versions whose bytes no node here has, or whose names the primary has freed.
+    /// Versions that could not be copied, or whose files must still be saved.
     var modelsLacking: [String] = []
-    /// The replay has skipped these versions, because the primary already uses their names.
+    /// Versions that the replay has left out.
     var modelsSkipped: [String] = []
     /// Versions that were freed here, and whose bytes the primary keeps.
     var modelsNotFreed: [String] = []
-    /// Versions that one site has withdrawn, while the other may have gone back to them.
+    /// Versions, aliases and models about which a person must decide.
     var modelsUndecided: [String] = []
     var aliases = 0
     var aliasesMoved = 0
@@ -278,6 +251,7 @@ struct ReplayDocument: Encodable {
         models += other.models
         modelsPushed += other.modelsPushed
         modelsLacking += other.modelsLacking
+        modelsSkipped += other.modelsSkipped
         modelsUndecided += other.modelsUndecided
         aliases += other.aliases
         aliasesMoved += other.aliasesMoved

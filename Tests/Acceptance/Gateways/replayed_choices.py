@@ -1,11 +1,8 @@
 """A replay ends at a version that one of the sites has chosen, and shows no other on its way."""
 
-import signal
-
 from harness.checks import expect, same
 from harness.doors import node_door
 from harness.hub_commits import commit, inline
-from harness.waits import until
 
 from .replayed_names import lose, lose_and_replay, pair
 
@@ -65,23 +62,6 @@ def test_no_version_becomes_main_that_was_only_a_step_or_a_candidate(world):
     expect("t/retired@2" not in new.versions(), "the retired version was undeleted")
 
 
-def test_a_rollback_during_a_replay_keeps_the_version_that_it_goes_back_to(world):
-    """The replay stops at its first deletion. If it has reached the last model by then, the rollback finds nothing."""
-    old, new = pair(world)
-    acts(a=",".join(f"push {n}" for n in range(1, 9)), z="push 1, push 2")(old)
-    lose(old, new, acts(a=",".join(f"delete {n}" for n in range(1, 8)), z="delete 1"), acts())
-    door, replay = node_door(new), old.begin("site", "orphans", "replay", "--if-unchanged")
-    until("the first deletion", lambda: door.get("/t/a/resolve/1/w", status=None).status == 404)
-    replay.process.send_signal(signal.SIGSTOP)
-    try:
-        acts(z="retire 2")(new)
-        is_in_time = "t/z@1" in new.versions()
-    finally:
-        replay.process.send_signal(signal.SIGCONT)
-    replay.end(3 if is_in_time else 0)
-    expect_mains(new, a="8", z="1" if is_in_time else 404)
-
-
 def test_a_withdrawal_holds_back_only_what_would_take_its_place(world):
     shared = acts(backport="push v1, push v5", same="push v1", both="push v1, push v2, push v3",
                   idle="push v1, push v2, delete v2", newer="push v1, push v2")
@@ -96,8 +76,8 @@ def test_a_replay_neither_empties_a_model_nor_revives_a_withdrawn_one(world):
     shared = acts(pinned="push v1, push v2, delete v2", gone="push v1, main v1",
                   own="push v1, push v2, push v3, retire v1")
     lost = acts(pinned="undelete v2, main v2, retire v2, delete v1", gone="push v2", own="delete v1, delete v3")
-    new = lose_and_replay(world, shared, lost, acts(gone="main, delete v1"), 3, '"modelsUndecided":["t/pinned@v1"]',
-                          ["--json"])
+    new = lose_and_replay(world, shared, lost, acts(gone="main, delete v1"), 3,
+                          '"modelsUndecided":["t/pinned@v1","t/pinned@v2"]', ["--json"])
     expect_mains(new, pinned="v1", gone=404, own="v2")
 
 
@@ -119,32 +99,31 @@ def test_withdrawn_files_never_come_back_silently_under_another_name(world):
                 tag="copy best v3")
     meanwhile = acts(**dict.fromkeys(("renamed", "child", "tagged"), "delete v2"), unpinned="main v1, main",
                      copied="retire v2", gone="delete v1", tag="delete best")
-    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/tagged@best"]', ["--json"])
+    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/tagged@main"]', ["--json"])
     expect_mains(new, **dict.fromkeys(names, "v1"), unpinned="v2", gone=404, tagged="v1", tag="v1")
 
 
 def test_a_copy_of_a_withdrawn_version_does_not_come_back_through_a_move(world):
     new = lose_and_replay(world, acts(m="push v1, push v2"), acts(m="copy v2 v3, move n"), acts(m="delete v2"), 3,
-                          "same files as t/m@v2")
-    expect_mains(new, n="v1")
+                          "has changed t/m")
+    expect_mains(new, m="v1", n=404)
 
 
 def test_a_moved_tag_deletes_nothing_that_an_ordinary_deletion_would_leave(world):
     shared = acts(last="push v1, tag best, push v2, delete v1", pin="push v1, push v2, main v1",
                   idle="push v1, push v2")
     lost = acts(last="copy best v3, delete best, tag best", pin="delete v2, tag v2", idle="delete v2, tag v2, commit")
-    new = lose_and_replay(world, shared, lost, acts(last="push v3 other", pin="main"), 3, "A second replay may")
+    new = lose_and_replay(world, shared, lost, acts(last="push v3 other", pin="main"), 3, "deletion of t/last@best")
     same(new.pull("t/last@best")["w"], b"v1", "the last copy has")
     expect_mains(new, pin="v2", idle="commit")
 
 
-def test_tags_that_swap_or_take_a_versions_name_arrive_by_the_second_replay(world):
+def test_tags_that_swap_or_take_a_versions_name_arrive(world):
     old, new = pair(world)
     acts(commit="push v1", pushed="push v1, push v2", swap="push v1, tag a, push v2, tag b")(old)
     lose(old, new, acts(commit="commit, delete v1, tag v1", pushed="delete v1, tag v1",
                         swap="delete a, delete b, tag a v2, tag b v1"), acts())
-    for status in (3, 0):
-        old("site", "orphans", "replay", "--if-unchanged", "--save-skipped", world.path("saved"), status=status)
+    old("site", "orphans", "replay", "--if-unchanged")
     wanted = {("commit", "v1"): b"commit", ("pushed", "v1"): b"v2", ("swap", "a"): b"v2", ("swap", "b"): b"v1"}
     same({(name, tag): node_door(new).get(f"/t/{name}/resolve/{tag}/w").body for name, tag in wanted}, wanted,
          "the tags have")
@@ -159,8 +138,7 @@ def test_a_tag_that_is_left_half_moved_is_undecided(world):
                     3, '"modelsUndecided":["t/cut@z-0.hub.1","t/failed@z-0.hub.1"]', ["--json"])
 
 
-def test_an_alias_that_the_primary_refuses_is_undecided_until_a_replay_sets_it(world):
-    """The alias takes the name of a tag, which the first replay deletes only at its end."""
+def test_an_alias_takes_the_name_of_a_deleted_tag(world):
     def lost(site):
         acts(n="delete z-0.hub.1")(site)
         site("model", "alias", "set", "t/n", "z", "v1")
@@ -168,24 +146,21 @@ def test_an_alias_that_the_primary_refuses_is_undecided_until_a_replay_sets_it(w
     old, new = pair(world)
     acts(m="push v1, tag z, push v2, delete z, tag z, move n")(old)
     lose(old, new, lost, acts())
-    for status in (3, 0):
-        old("site", "orphans", "replay", "--if-unchanged", status=status)
+    old("site", "orphans", "replay", "--if-unchanged")
     same(new.pull("t/n@z")["w"], b"v1", "the alias has")
 
 
-def test_a_version_that_waits_for_the_name_of_a_deleted_tag_or_alias_is_undecided(world):
+def test_a_version_takes_the_name_of_a_deleted_tag_or_alias(world):
     shared = acts(tag="push v1, push v2, delete v2, tag v2", alias="push v1, main v1")
     lost = acts(tag="delete v2-0.hub.1, undelete v2", alias="main, push main")
-    lose_and_replay(world, shared, lost, acts(), 3, '"modelsUndecided":["t/alias@main","t/tag@v2"]',
-                    ["--json", "--save-skipped", world.path("saved")])
+    expect_mains(lose_and_replay(world, shared, lost, acts()), tag="v2", alias="main")
 
 
-def test_a_retirement_outlasts_a_deletion_and_blocks_no_second_replay(world):
+def test_a_retirement_outlasts_a_deletion_and_blocks_no_tag(world):
     old, new = pair(world)
     acts(gone="push v1, push v2", late="push v1, push v2, push v3")(old)
     lose(old, new, acts(gone="retire v2, delete v2", late="delete v1, tag v1 v2, retire v2"), acts())
-    for status in (3, 0):
-        old("site", "orphans", "replay", "--if-unchanged", status=status)
+    old("site", "orphans", "replay", "--if-unchanged")
     acts(gone="undelete v2", late="delete v3")(new)
     expect_mains(new, gone="v1", late=404)
     same(node_door(new).get("/t/late/resolve/v1/w").body, b"v2", "the tag has")
@@ -196,3 +171,20 @@ def test_a_retirement_that_is_skipped_with_its_deletion_is_undecided(world):
     lost = acts(held="retire v2, delete v2, push v3", idle="undelete v2, retire v2, delete v2")
     lose_and_replay(world, shared, lost, acts(held="push v3 other"), 3, '"modelsUndecided":["t/held@v2","t/idle@v2"]',
                     ["--json"])
+
+
+def test_a_move_is_replayed_whole_or_not_at_all(world):
+    """Only `idle` meets no change. The primary has moved `there`, and has deleted the moved version since."""
+    names = ("tagged", "taken", "merged", "idle", "there")
+    lost = acts(tagged="move a", a="commit, delete v1", taken="move b", b="push v2, delete v1, move c",
+                merged="move d", d="push v4", idle="move e", e="push v2, delete v1", there="push v5")
+    meanwhile = acts(tagged="tag x", c="push v2 other", d="push v3", there="move f", f="push v2, delete v1")
+    new = lose_and_replay(world, acts(**dict.fromkeys(names, "push v1")), lost, meanwhile, 3, "moved t/there to t/f")
+    expect_mains(new, tagged="v1", a=404, taken="v1", merged="v1", d="v3", idle=404, e="v2")
+
+
+def test_a_replay_takes_neither_the_last_copy_nor_what_the_primary_has_brought_back(world):
+    shared = acts(copy="push v1, tag a, push v2", back="push v1, push v2")
+    lose_and_replay(world, shared, acts(copy="delete a", back="retire v1"),
+                    acts(copy="delete v1", back="delete v1, undelete v1"), 3,
+                    '"modelsUndecided":["t/back@v1","t/copy@a"]', ["--json"])

@@ -174,7 +174,7 @@ def test_a_replay_tells_the_primarys_retirements_from_old_ones_and_from_its_own(
         for name in ("both", "alias"):
             site("model", "retire", f"t/{name}@v2")
 
-    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/alias@v2"]', ["--json"])
+    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/alias@prod"]', ["--json"])
     door = node_door(new)
     same(new.pull("t/both"), {"w": b"v1"}, "latest has")
     same([door.get(f"/t/{name}/resolve/prod/w", status=None).status for name in names[1:]], [404, 200, 200], "prod is")
@@ -258,10 +258,11 @@ def test_a_withdrawal_counts_behind_deleted_and_retired_parents_and_behind_a_mov
             commit(node_door(site), f"t/{name}", inline("w", b"fixed"))
         move(site, "there")
 
-    undecided = '"modelsUndecided":["t/here2@1","t/there2@2"]'
+    undecided = '"modelsUndecided":["t/there2"]'
     door = node_door(lose_and_replay(world, shared, lost, meanwhile, 3, undecided, ["--json"]))
     same([door.get(f"/t/{name}/resolve/{word}/w").body for name, word in
-          (("delete", "prod"), ("retire", "prod"), ("here2", "main"))], [b"1"] * 3, "the branches have")
+          (("delete", "prod"), ("retire", "prod"), ("here", "prod"))], [b"1"] * 3, "the branches have")
+    door.get("/api/models/t/here2", status=404)
 
 
 def test_a_deletion_that_an_alias_blocks_is_undecided_and_puts_no_other_version_on_main(world):
@@ -286,7 +287,7 @@ def test_a_deletion_that_an_alias_blocks_is_undecided_and_puts_no_other_version_
         site("model", "alias", "set", "t/whole", "baseline", "1")
         site.publish("t/pushed@3", content={"w": b"untested"})
 
-    new = lose_and_replay(world, shared, lost, meanwhile, 3, "because the alias debug names it")
+    new = lose_and_replay(world, shared, lost, meanwhile, 3, "The alias debug names it")
     door, wanted = node_door(new), {"blocked": b"1", "plain": b"1", "pushed": b"1", "whole": b"2"}
     same({name: door.get(f"/t/{name}/resolve/main/w").body for name in wanted}, wanted, "main has")
     door.get("/api/models/t/gone", status=404)
@@ -408,7 +409,8 @@ def test_a_replayed_move_brings_back_no_version_that_the_primary_has_withdrawn(w
         commit(node_door(site), "org/n", inline("README.md", b"1"))
 
     new = lose_and_replay(world, push, move, lambda site: site("model", verb, "org/m@v2"), 3)
-    same(node_door(new).get("/org/n/resolve/main/f").body, b"v1", "main has")
+    same(node_door(new).get("/org/m/resolve/main/f").body, b"v1", "main has")
+    node_door(new).get("/api/models/org/n", status=404)
 
 
 def test_a_replay_undoes_no_later_import_and_no_rollback_under_the_old_name(world):
