@@ -86,7 +86,7 @@ final class OpenDownloads: Sendable {
             mayBeFromStandby: snapshot.mayBeFromStandby)
         // A range behind the end counts too: `wget -c` takes 416 for a complete file.
         guard let header = headers.first(name: "Range"), let range = try? WebResponse.range(header, of: .max),
-            range.lowerBound > 0 || range.upperBound < file.bytes
+            range.lowerBound > 0 || range.upperBound < longestFile(at: answer)
         else { return answer }
         let namesFile = headers.contains(name: "If-Range") || headers.first(name: "If-Match") ?? "*" != "*"
         func check() async throws {
@@ -104,6 +104,12 @@ final class OpenDownloads: Sendable {
         update(answer, begins: true) { _ in }
         try await check()
         return answer
+    }
+
+    /// A range that has the whole new file may be meant as the first part of a longer old one.
+    private func longestFile(at answer: Answer) -> UInt64 {
+        let earlier = reads.withLock { $0[answer.address]?.values.map(\.answer.file.bytes).max() }
+        return max(earlier ?? 0, answer.file.bytes)
     }
 
     /// All models have one history, so the answer for any of them serves.

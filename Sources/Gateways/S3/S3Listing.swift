@@ -111,6 +111,9 @@ struct S3Listing: Sendable {
                 ?? "Fetch all its files with: holdfast model import hf://\(history.asked)@\(revision)"
             throw Refusal(.notFound, code: "NoSuchKey", "Only Hub clients know \(key.name)@\(revision). \(advice)")
         }
+        guard ["latest", Resolver.main].contains(key.word), !history.visible.isEmpty else { return }
+        throw Refusal(
+            .notFound, code: "NoSuchKey", "\(name) has no latest version. Choose one with: holdfast model list \(name)")
     }
 
     private func document(_ page: S3Page) -> S3Document {

@@ -43,7 +43,7 @@ extension HubUploads {
         }
         // A task of its own, so that a lost connection does not leave half of the model under each name.
         try await Task {
-            try await copy(versions, of: old, to: new)
+            try await copy(markingLostMain(in: versions, of: old), of: old, to: new)
             let moved = Set(versions.map(Copy.init))
             guard Set(try await catalog.versions(of: new.name, as: new.store).map(Copy.init)) == moved else {
                 throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
@@ -65,6 +65,24 @@ extension HubUploads {
         }.value
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(for: new) }
+    }
+
+    /// The new name knows nothing of a `main` that was deleted or lost, so it would read as empty there. The parent `/`
+    /// says that `main` had a commit.
+    private func markingLostMain(in versions: [ModelVersion], of old: Author) async throws -> [ModelVersion] {
+        guard case .empty = Resolver.meaning(of: Branch.main, among: versions.map(\.resolvable), wasPushed: true)
+        else { return versions }
+        if let history = try await catalog.history(of: old.name, as: old.store),
+            case .empty = history.meaning(of: Branch.main),
+            try await catalog.vouchesForEmptyMain(of: history, as: old.store)
+        {
+            return versions
+        }
+        return versions.map { version in
+            var marked = version
+            if !version.resolvable.hasParent { marked.labels[Resolver.parentLabel] = "/" }
+            return marked
+        }
     }
 
     /// Deletes the versions under the old name. It refuses if somebody has deleted or retired one during the copying.

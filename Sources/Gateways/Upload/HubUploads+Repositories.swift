@@ -43,7 +43,7 @@ extension HubUploads {
             throw Refusal(.badRequest, "\(author.name) means the model \(other). To delete it, type that name exactly.")
         }
         // A model that was fetched in part has no visible version.
-        if try await fetched == author.name ? true : !versions(of: author, visit).isEmpty {
+        if try await author.home?.fetched == author.name ? true : !versions(of: author, visit).isEmpty {
             try await author.store.deleteModel(ModelReference(name: author.name), force: true)
         }
         await newRepositories.remove(of: author.name)
@@ -245,7 +245,8 @@ extension HubUploads {
         let isLatest = versions.latest == version
         if let branch = isLatest ? "latest" : version.aliases.first {
             // A branch that began at the tag can stand at the commit that was tagged.
-            guard !isLatest, let twin = versions.first(where: { $0.root == version.root && $0 != version }) else {
+            let twins = versions.filter { $0.root == version.root && $0 != version }
+            guard !isLatest, let twin = twins.first(where: { !$0.retired }) ?? twins.first else {
                 throw Refusal(
                     .conflict,
                     "The tag \(tag) is the version that '\(branch)' names. To delete it anyway, use: "
