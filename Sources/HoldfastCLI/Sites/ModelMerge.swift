@@ -117,7 +117,7 @@ struct ModelMerge {
         guard end.heads.pin != start.pin else { return true }
         // If both sites have pushed the latest version, the primary may have meant it to be `main`.
         let hidesPush = model.theirs.latest.map { !$0.isFetched && model.theirChanges.versions.contains($0.version) }
-        return !isContested && (start.pin != nil || hidesPush != true || model.theirs.live(end.heads.pin) == nil)
+        return !isContested && (start.pin != nil || hidesPush != true)
     }
 
     /// Names that people have chosen decide by their order. A Hub client chooses none, and expects its commit to be

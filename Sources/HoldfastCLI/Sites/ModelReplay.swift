@@ -176,16 +176,20 @@ struct ModelReplay {
         guard !gone.isEmpty else { return }
         let sources = Dictionary(grouping: gone, by: \.root)
         var moves: [String: String] = [:]
-        for copy in try await store.withListings(of: nil, .linearizable)
-        where copy.revision > branch.parted && models[copy.name]?.own.versions[copy.version]?.root != copy.root {
-            if let source = sources[copy.root]?.first(where: { $0.isMoved(to: copy) }) {
-                moves[copy.name] = source.name
+        for copy in try await store.withListings(of: nil, .linearizable) where copy.revision > branch.parted {
+            guard let source = sources[copy.root]?.first(where: { $0.isMoved(to: copy) }) else { continue }
+            // Both sites may have made this move, with the same result.
+            if let new = models[copy.name], new.own.versions[copy.version]?.root == copy.root,
+                skips[copy.name]?.isEmpty != false, new.own.aliases == new.theirs.aliases
+            {
+                continue
             }
+            moves[copy.name] = source.name
         }
         for (new, old) in moves.sorted(by: <) {
             document.modelsUndecided.append(new)
             StandardError.line(
-                "The primary has moved \(old) to \(new), which lacks this site's changes to \(old). Repeat them "
+                "The primary has moved \(old) to \(new), which may lack changes of this site. Repeat them "
                     + "yourself. See them with: holdfast site orphans list")
         }
     }

@@ -29,7 +29,7 @@ struct ReplayConflicts {
     /// A fetched commit has many parts, and shares some with other commits. So after the primary has deleted, undeleted or
     /// retired one of them, no part is touched.
     private let hasFetchedChoices: Bool
-    /// A model that the primary has changed, if this one is linked to it by moves. A move is replayed whole or not at all.
+    /// A move is replayed whole or not at all.
     private let obstacleToMove: String?
     /// The upstream's commits of which the primary has fetched more.
     private var usedCommits: Set<String?> = []
@@ -44,7 +44,10 @@ struct ReplayConflicts {
         hasFetchedChoices =
             model.theirChoices.contains { $0.fetched != nil }
             || !commits.isDisjoint(with: others.flatMap(\.theirChoices).compactMap(\.fetchedCommit))
-        obstacleToMove = (others + [model]).first { model.family.contains($0.name) && $0.isChangedByPrimary }?.name
+        obstacleToMove = (others + [model]).first { model.family.contains($0.name) && $0.isChangedByPrimary }.map {
+            "It may belong to a move between \(model.family.sorted().joined(separator: " and ")), and the primary has "
+                + "changed \($0.name)."
+        }
         findWithdrawals()
         for version in model.theirChanges.versions.compactMap({ model.theirs.versions[$0] }) {
             if let tag = version.resolvable.tag { changedTags.insert(tag) }
@@ -113,9 +116,7 @@ struct ReplayConflicts {
     }
 
     private func conflict(bringing version: ModelVersion) -> ReplaySkip? {
-        if let obstacleToMove {
-            return ReplaySkip(.unsaved, "This site has moved its model, and the primary has changed \(obstacleToMove).")
-        }
+        if let obstacleToMove { return ReplaySkip(.unsaved, obstacleToMove) }
         if version.fetched?.sameAs != nil,
             model.theirs.versions.values.contains(where: { !$0.isDeleted && $0.fetched?.revision != nil })
         {
@@ -148,8 +149,9 @@ struct ReplayConflicts {
         if model.theirChanges.aliases.contains(alias) {
             return ReplaySkip(.settled, "The primary has changed it meanwhile.")
         }
-        guard let target = model.own.live(model.own.aliases[alias]), model.theirs.has(target),
-            let twin = model.withdrawn.contains(target.version) ? target.reference : withdrawnFiles[target.root]
+        guard let target = model.own.live(model.own.aliases[alias]), model.theirs.has(target) else { return nil }
+        if let obstacleToMove { return ReplaySkip(.undecided, obstacleToMove) }
+        guard let twin = model.withdrawn.contains(target.version) ? target.reference : withdrawnFiles[target.root]
         else { return nil }
         return ReplaySkip(.undecided, "It would name the files of \(twin), which is deleted or retired at the primary.")
     }

@@ -108,6 +108,8 @@ struct ReplayWriter {
     /// A push from a directory would leave some names out, so this one copies the files as streams.
     private func push(_ version: ModelVersion, ifLatest: ModelAlias.Condition?) async throws -> ModelVersion {
         var labels = version.labels
+        // The primary may never hear of a `main` that was deleted here, and must not take it for empty.
+        if !version.isOnMain, labels[Resolver.parentLabel] == "" { labels[Resolver.parentLabel] = "/" }
         if let listing = version.fetched, listing.revision != nil {
             labels[Self.timeLabel] = String(Self.time(of: version))
             let newer = try await store.withListings(of: model.name, .linearizable).filter {

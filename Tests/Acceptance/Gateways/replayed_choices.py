@@ -188,3 +188,12 @@ def test_a_replay_takes_neither_the_last_copy_nor_what_the_primary_has_brought_b
     lose_and_replay(world, shared, acts(copy="delete a", back="retire v1"),
                     acts(copy="delete v1", back="delete v1, undelete v1"), 3,
                     '"modelsUndecided":["t/back@v1","t/copy@a"]', ["--json"])
+
+
+def test_a_move_at_both_sites_is_undecided_unless_the_results_are_equal(world):
+    shared = acts(**dict.fromkeys(("here", "there", "equal"), "push v1, push v2, main v1"), gone="push v1, push v2")
+    lost = acts(here="main, move a", there="move b", gone="move c", c="delete v2", equal="move d")
+    meanwhile = acts(here="move a", there="main, move b", gone="move c", equal="move d")
+    new = lose_and_replay(world, shared, lost, meanwhile, 3, '"modelsUndecided":["t/a","t/b","t/b@main","t/c"]',
+                          ["--json"])
+    expect_mains(new, a="v1", b="v2", c="v2", d="v1")
