@@ -55,6 +55,8 @@ struct DivergedModel {
     /// What this run has done, and what it has written to for that.
     private(set) var done: Set<Step> = []
     private var written = Items()
+    /// Counts the looks at which somebody else had pushed to `main`, moved its alias, or changed a version.
+    private(set) var surprises = 0
 
     /// - Parameters:
     ///   - history: this site's changes, oldest first.
@@ -118,6 +120,11 @@ struct DivergedModel {
             }
         }
         let now = ModelState(versions, aliases: versions.aliases)
+        let isSurprise = versions.contains { version in
+            guard let expected = theirs.versions[version.version] else { return version.isOnMain && !version.isFetched }
+            return (expected.isDeleted, expected.retired) != (version.isDeleted, version.retired)
+        }
+        if isSurprise || now.heads.pin != theirs.heads.pin { surprises += 1 }
         theirChanges.aliases.formUnion(written.aliases.filter { now.aliases[$0] != theirs.aliases[$0] })
         for version in versions {
             let word = version.version

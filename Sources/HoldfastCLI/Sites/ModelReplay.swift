@@ -16,6 +16,9 @@ struct ModelReplay {
     private var models: [String: DivergedModel] = [:]
     private var refused: [String: [DivergedModel.Step: ReplaySkip]] = [:]
     private var skips: [String: [(step: DivergedModel.Step, skip: ReplaySkip)]] = [:]
+    /// What the plan of the last writes has relied on, and the models that somebody has changed during such writes.
+    private var premise: (heads: ModelState.Heads, surprises: Int)?
+    private var raced: Set<String> = []
 
     init(branch: ReplayPlan.Branch, store: Store, global: GlobalOptions, rescueDirectory: String?) {
         (self.branch, self.store, self.global, self.rescueDirectory) = (branch, store, global, rescueDirectory)
@@ -87,6 +90,9 @@ struct ModelReplay {
         defer { models[name] = model }
         let plan = ModelMerge(model, beside: others.compactMap { models[$0] }, refused: refused[name] ?? [:])
         skips[name] = plan.skips
+        let surprises = (others + [name]).compactMap { models[$0]?.surprises }.reduce(0, +)
+        if let premise, premise.surprises != surprises, !model.keepsChoice(since: premise.heads) { raced.insert(name) }
+        premise = plan.steps.isEmpty ? nil : (model.theirs.heads, surprises)
         let end = ContinuousClock.now + begun.duration(to: .now) * Self.planLifetime
         for step in plan.steps {
             let skip = try await ReplayWriter(
@@ -117,11 +123,17 @@ struct ModelReplay {
                 "Skipped \(name)@\(word)\(isGone ? ", which was deleted here." : ". The primary has it already.")")
         }
         for (step, skip) in skipped { try await report(skip, of: step, in: model, &document) }
-        if after.latest != before?.latest {
+        if raced.contains(name) {
+            document.modelsUndecided.append(name)
+            StandardError.line(
+                "Somebody has changed \(name) while the replay wrote to it, so main or latest may be wrong. "
+                    + "See its changes with: holdfast model log \(name)")
+        }
+        if !model.done.isEmpty, after.latest != before?.latest {
             StandardError.line(
                 "The latest version of \(name) was \(before?.latest ?? "none"), and is now \(after.latest ?? "none").")
         }
-        if after.pin ?? before?.pin != nil, after.main != before?.main {
+        if !model.done.isEmpty, after.pin ?? before?.pin != nil, after.main != before?.main {
             StandardError.line(
                 "The branch main of \(name) was at \(before?.main ?? "no version"), and is now at "
                     + "\(after.main ?? "no version").")

@@ -77,19 +77,12 @@ extension OrphansCommand {
             document.modelsUndecided = Set(document.modelsUndecided).sorted()
             SiteNote.forget()
             show(document)
-            guard document.modelsLacking.isEmpty else {
-                throw Failure(
-                    HoldfastError(
-                        .notFound,
-                        "The replay could not bring \(document.modelsLacking.joined(separator: ", ")) over, so "
-                            + "push these to the primary yourself. The rest of the replay is done."))
-            }
-            guard document.modelsUndecided.isEmpty else {
-                throw Failure(
-                    HoldfastError(
-                        .notFound,
-                        "The sites may disagree about \(document.modelsUndecided.joined(separator: ", ")), so decide on "
-                            + "these yourself. The rest of the replay is done."))
+            let left = [
+                ("The replay could not bring over", document.modelsLacking),
+                ("The sites may disagree about", document.modelsUndecided),
+            ].filter { !$1.isEmpty }.map { "\($0) \($1.joined(separator: ", ")). " }
+            guard left.isEmpty else {
+                throw Failure(HoldfastError(.notFound, left.joined() + "The reasons are above. The rest is done."))
             }
         }
 

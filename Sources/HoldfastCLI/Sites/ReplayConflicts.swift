@@ -125,7 +125,9 @@ struct ReplayConflicts {
         if let tag = version.resolvable.tag, changedTags.contains(tag) {
             // An interrupted replay leaves a tag missing, and a failed one leaves it where it was.
             let isNew = model.theirs.holder(of: tag).map { model.own.versions[$0.version]?.root != $0.root } == true
-            return ReplaySkip(isNew ? .settled : .undecided, "The primary has changed the tag \(tag) meanwhile.")
+            return ReplaySkip(
+                isNew ? .settled : .undecided,
+                "The primary has changed the tag \(tag) meanwhile\(isNew ? "" : ", or a replay was interrupted").")
         }
         if let there = model.theirs.versions[version.version] {
             if there.isFreed { return ReplaySkip(.unsaved, "The primary has deleted that name for good.") }
@@ -183,6 +185,13 @@ extension DivergedModel {
         theirs.latest.flatMap {
             !$0.isFetched && theirChanges.versions.contains($0.version) && !agrees(on: $0.version) ? $0 : nil
         }
+    }
+
+    /// Whether `main` and `latest` are where they were, or at a version that only the primary has brought.
+    func keepsChoice(since before: ModelState.Heads) -> Bool {
+        let (now, chosen) = (theirs.heads, Set<String?>(theirChoices.map(\.version)))
+        return (now.latest == before.latest || chosen.contains(now.latest))
+            && (now.pin == before.pin || chosen.contains(now.pin))
     }
 
     fileprivate var isChangedByPrimary: Bool {

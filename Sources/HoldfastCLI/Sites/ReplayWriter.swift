@@ -52,7 +52,7 @@ struct ReplayWriter {
 
     private func delete(_ version: ModelVersion) async throws(HoldfastError) -> ReplaySkip? {
         if version.isSingleFile {
-            let isDeleted = try await store.deleteUnlessShared(version) { _ in false }
+            let isDeleted = try await store.deleteUnlessShared(version)
             return isDeleted ? nil : ReplaySkip(.settled, "A commit may need it.")
         }
         // This run may have moved its aliases since it was read. The primary checks them.

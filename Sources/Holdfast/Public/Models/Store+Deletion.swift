@@ -48,13 +48,10 @@ extension Store {
 
     /// Deletes a single file of fetched commits, unless a commit that stays has no whole version, and may need it.
     ///
-    /// - Parameter isGoing: returns true for each other version that the caller is about to delete.
     /// - Returns: whether the file is deleted.
-    package func deleteUnlessShared(_ file: ModelVersion, isGoing: (ModelVersion) -> Bool) async throws(HoldfastError)
-        -> Bool
-    {
+    package func deleteUnlessShared(_ file: ModelVersion) async throws(HoldfastError) -> Bool {
         let looked = try await revisionForDeletion(in: file.name)
-        let staying = try await storedVersions(of: file.name).filter { !$0.isDeleted && !isGoing($0) }
+        let staying = try await storedVersions(of: file.name).filter { !$0.isDeleted }
         guard !staying.haveOnlyPartsOfCommit else { return false }
         _ = try await delete([file], of: file.name, now: false, force: false, listingsAsAt: looked)
         return true
