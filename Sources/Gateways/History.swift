@@ -120,13 +120,16 @@ extension Catalog {
     func vouchesForEmptyMain(of history: History, as caller: Store) async throws -> Bool {
         guard let first = history.versions.filter({ !$0.resolvable.hasParent }).max(by: { $0.revision < $1.revision })
         else { return false }
-        let begun = first.revision
+        // Another branch may have begun earlier, and a `main` may have come and gone between the two.
+        let begun = history.visible.map(\.revision).reduce(first.revision, min)
         // A standby may not have heard of a commit to `main`, and a failover or a restore may have lost it.
         guard history.isCurrent, history.home.isLeapDue != true, history.home.leap ?? 0 <= begun else { return false }
         // `main` may have been an alias of another branch's commit. A backup or a bucket brings a commit back without
         // its branch, and does not tell what `main` was.
-        let aliases = try await log(of: history.name, as: caller).filter { $0.revision > begun }.compactMap(\.alias)
-        return !aliases.contains(Resolver.main)
+        let events = try await log(of: history.name, as: caller).filter { $0.revision >= begun }
+        let aliases = events.compactMap(\.alias)
+        let ofMain = Set<String?>(history.versions.filter { $0.resolvable.ref == nil }.map(\.version))
+        return !aliases.contains(Resolver.main) && !events.contains { ofMain.contains($0.version) }
             && aliases.contains { Resolver.branchPrefix + $0 == first.resolvable.ref }
     }
 

@@ -85,9 +85,14 @@ final class OpenDownloads: Sendable {
             followsUpstream: snapshot.version.map { $0.isFetched && !$0.aliases.contains(word) } ?? true,
             mayBeFromStandby: snapshot.mayBeFromStandby)
         // A range behind the end counts too: `wget -c` takes 416 for a complete file.
-        guard let header = headers.first(name: "Range"), let range = try? WebResponse.range(header, of: .max),
-            range.lowerBound > 0 || range.upperBound < longestFile(at: answer)
-        else { return answer }
+        guard let header = headers.first(name: "Range"), let range = try? WebResponse.range(header, of: .max) else {
+            return answer
+        }
+        guard range.lowerBound > 0 || range.upperBound < longestFile(at: answer) else {
+            // A client that reads in parts may go on to ask for the next one.
+            if !header.hasSuffix("-") { update(answer, begins: true) { _ in } }
+            return answer
+        }
         let namesFile = headers.contains(name: "If-Range") || headers.first(name: "If-Match") ?? "*" != "*"
         func check() async throws {
             guard !namesFile,

@@ -104,6 +104,10 @@ struct S3Listing: Sendable {
             case .upstream(let kept): found = kept.first
             case .empty, .nothing: found = nil
             }
+            if found == nil, ["latest", Resolver.main].contains(Resolver.word(of: revision)), !history.visible.isEmpty {
+                let advice = "Choose one with: holdfast model list \(name)"
+                throw Refusal(.notFound, code: "NoSuchKey", "\(name) has no latest version. \(advice)")
+            }
             guard let found else { continue }
             let whole = found.isPartial ? history.visible.last { $0.fetchedCommit == found.fetchedCommit } : found
             let advice =
@@ -111,9 +115,6 @@ struct S3Listing: Sendable {
                 ?? "Fetch all its files with: holdfast model import hf://\(history.asked)@\(revision)"
             throw Refusal(.notFound, code: "NoSuchKey", "Only Hub clients know \(key.name)@\(revision). \(advice)")
         }
-        guard ["latest", Resolver.main].contains(key.word), !history.visible.isEmpty else { return }
-        throw Refusal(
-            .notFound, code: "NoSuchKey", "\(name) has no latest version. Choose one with: holdfast model list \(name)")
     }
 
     private func document(_ page: S3Page) -> S3Document {

@@ -36,7 +36,7 @@ extension HubUploads {
         let author = try await author(of: visit, to: asked.id, type: asked.type, isExact: true)
         let fetched = author.home?.wasPushed == false ? author.home?.fetched : nil
         if author.isShadowed, let other = fetched ?? author.home?.pushed.first, other != author.name,
-            try await !catalog.hasVersions(author.name, as: author.store),
+            try await fetched == nil ? true : !catalog.hasVersions(author.name, as: author.store),
             try await author.store.storedVersions(of: other).contains(where: { !$0.isDeleted })
         {
             // Not 404, which `missing_ok` takes for success.

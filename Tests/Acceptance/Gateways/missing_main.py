@@ -38,3 +38,23 @@ def test_a_model_without_a_latest_version_is_no_empty_folder_and_can_be_deleted(
     door.get(f"/{NAME}/resolve/{sha}/f")
     door.request("DELETE", "/api/repos/delete", {"name": NAME})
     door.get(f"/{NAME}/resolve/{sha}/f", status=404)
+
+
+def test_a_later_branch_does_not_make_a_deleted_main_empty(world):
+    site = world.site()
+    door = node_door(site)
+    door.request("POST", "/api/repos/create", {"name": "t/m"})
+    for branch in ("dev", "later"):
+        door.request("POST", f"/api/models/t/m/branch/{branch}", {})
+    delete_main(site, "t/m")
+    commit(door, "t/m", inline("f", b"1"), branch="later")
+    door.get("/api/models/t/m/tree/main", status=404)
+
+
+def test_deleting_a_name_that_means_a_pushed_model_does_not_take_the_fetched_one(world):
+    hub, site = FakeHub(world), world.site()
+    sha, door = hub.commit(NAME, {"f": b"fetched"}), node_door(site)
+    imports(site, hub, NAME)
+    site.publish(f"{NAME.upper()}@1")
+    door.request("DELETE", "/api/repos/delete", {"name": NAME}, status=400)
+    same(site.pull(f"{NAME}@{sha}"), {"f": b"fetched"}, "the fetched commit has")

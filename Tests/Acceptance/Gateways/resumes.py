@@ -182,7 +182,7 @@ def test_an_s3_time_proves_nothing_if_the_alias_has_named_two_versions_of_that_s
             door.get(f"/models/{name}@prod/f", headers, status)
 
 
-def test_a_shorter_new_file_does_not_pass_for_the_first_part_of_the_old_one(world):
+def test_a_short_file_does_not_pass_for_the_first_part_of_a_longer_one(world):
     hub, site, path = FakeHub(world), world.site(), f"/{NAME}/resolve/main/f"
     hub.commit(NAME, {"f": b"a" * 200})
     door = Gateway(site, "--upstream", hub.url)
@@ -191,3 +191,7 @@ def test_a_shorter_new_file_does_not_pass_for_the_first_part_of_the_old_one(worl
     imports(site, hub)
     door.get(path, {"Range": "bytes=0-99"}, status=412)
     same(door.get(path, {"Range": "bytes=0-"}, status=206).body, b"b" * 100, "a new download has")
+    door.get(f"/{NAME}/resolve/HEAD/f", {"Range": "bytes=0-99"}, status=206)
+    hub.commit(NAME, {"f": b"c" * 200})
+    imports(site, hub)
+    door.get(f"/{NAME}/resolve/HEAD/f", {"Range": "bytes=100-199"}, status=412)
