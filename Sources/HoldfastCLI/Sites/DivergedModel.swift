@@ -46,6 +46,8 @@ struct DivergedModel {
     private(set) var withdrawn: Set<String> = []
     /// The names that the orphans of a later failover have changed. They win, even if they needed no write.
     let overruled: Set<String>
+    /// The versions that those orphans have published and withdrawn. The primary may never hear of them.
+    let laterWithdrawn: [ModelVersion]
     /// The versions that this site has published.
     private(set) var made: Set<String> = []
     /// The versions that have been `latest` here.
@@ -64,12 +66,13 @@ struct DivergedModel {
     ///   - events: the primary's log, newest first. It must be read after the versions.
     init(
         _ name: String, parted: Revision, history: [SiteOrphan.Change], overruled: Set<String> = [],
-        versions: [ModelVersion], events: [ModelEvent]
+        laterWithdrawn: [ModelVersion] = [], versions: [ModelVersion], events: [ModelEvent]
     ) {
-        (self.name, self.parted, self.overruled) = (name, parted, overruled)
+        (self.name, self.parted, self.overruled, self.laterWithdrawn) = (name, parted, overruled, laterWithdrawn)
         own = Self.state(at: parted, versions, events)
         for change in history { take(change) }
         see(versions, events)
+        if theirChoices.isEmpty { surprises = 0 }
     }
 
     private static func state(at revision: Revision, _ versions: [ModelVersion], _ events: [ModelEvent]) -> ModelState {

@@ -17,7 +17,7 @@ struct ModelReplay {
     private var refused: [String: [DivergedModel.Step: ReplaySkip]] = [:]
     private var skips: [String: [(step: DivergedModel.Step, skip: ReplaySkip)]] = [:]
     /// What the plan of the last writes has relied on, and the models that somebody has changed during such writes.
-    private var premise: (heads: ModelState.Heads, surprises: Int)?
+    private var premise: (heads: ModelState.Heads, surprises: [String: Int])?
     private var raced: Set<String> = []
 
     init(branch: ReplayPlan.Branch, store: Store, global: GlobalOptions, rescueDirectory: String?) {
@@ -51,7 +51,8 @@ struct ModelReplay {
         guard models[name]?.see(versions, events) == nil else { return }
         models[name] = DivergedModel(
             name, parted: branch.parted, history: branch.histories[name, default: []].reversed(),
-            overruled: branch.overruled[name] ?? [], versions: versions, events: events)
+            overruled: branch.overruled[name] ?? [], laterWithdrawn: branch.laterWithdrawn[name] ?? [],
+            versions: versions, events: events)
     }
 
     /// Finds the families, and for each model the others on which its plan depends.
@@ -84,14 +85,18 @@ struct ModelReplay {
     private mutating func advance(_ name: String, beside related: Set<String>) async throws -> Bool {
         let begun = ContinuousClock.now
         let home = try await store.home(of: name)
-        let others = related.union(home.pushed).subtracting([name]).sorted()
+        let others = related.union(home.pushed + [home.fetched ?? name]).subtracting([name]).sorted()
         for each in others + [name] { try await read(each) }
         guard var model = models[name] else { return false }
         defer { models[name] = model }
         let plan = ModelMerge(model, beside: others.compactMap { models[$0] }, refused: refused[name] ?? [:])
         skips[name] = plan.skips
-        let surprises = (others + [name]).compactMap { models[$0]?.surprises }.reduce(0, +)
-        if let premise, premise.surprises != surprises, !model.keepsChoice(since: premise.heads) { raced.insert(name) }
+        let surprises = Dictionary(uniqueKeysWithValues: (others + [name]).map { ($0, models[$0]?.surprises ?? 0) })
+        if let premise, surprises.contains(where: { premise.surprises[$0, default: 0] != $1 }),
+            !model.keepsChoice(since: premise.heads)
+        {
+            raced.insert(name)
+        }
         premise = plan.steps.isEmpty ? nil : (model.theirs.heads, surprises)
         let end = ContinuousClock.now + begun.duration(to: .now) * Self.planLifetime
         for step in plan.steps {
@@ -123,6 +128,12 @@ struct ModelReplay {
                 "Skipped \(name)@\(word)\(isGone ? ", which was deleted here." : ". The primary has it already.")")
         }
         for (step, skip) in skipped { try await report(skip, of: step, in: model, &document) }
+        for branch in model.staleBranches {
+            document.modelsUndecided.append("\(name)@\(branch)")
+            StandardError.line(
+                "Both sites have fetched commits of \(name), so \(branch) stays where the primary has it. "
+                    + "Fetch it again, or give the right commit an alias.")
+        }
         if raced.contains(name) {
             document.modelsUndecided.append(name)
             StandardError.line(

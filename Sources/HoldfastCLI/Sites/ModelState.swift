@@ -98,7 +98,7 @@ extension ModelVersion {
 
     /// Whether this version can stand for another site's version of the same name.
     func isSame(as other: ModelVersion) -> Bool {
-        // A replay takes a listing off its branch if the primary has a newer one.
+        // A replay takes a listing off its branch if the primary has new ones.
         let hasBranch = [other.fetched?.revision, fetchedCommit].contains(fetched?.revision)
         return root == other.root && (isPartial ? hasBranch : isOnMain || !other.isOnMain || isFetched)
     }

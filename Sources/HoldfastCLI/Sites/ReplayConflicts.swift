@@ -27,8 +27,10 @@ struct ReplayConflicts {
     private var withdrawnFiles: [String: ModelReference] = [:]
     private var withdrawnParents: Set<String> = []
     /// A fetched commit has many parts, and shares some with other commits. So after the primary has deleted, undeleted or
-    /// retired one of them, no part is touched.
+    /// retired one of them, or later orphans have changed the same part, no part is touched.
     private let hasFetchedChoices: Bool
+    /// This site may have deleted a commit only because its branch had moved on.
+    private let hasContestedBranches: Bool
     /// A move is replayed whole or not at all.
     private let obstacleToMove: String?
     /// The upstream's commits of which the primary has fetched more.
@@ -44,6 +46,8 @@ struct ReplayConflicts {
         hasFetchedChoices =
             model.theirChoices.contains { $0.fetched != nil }
             || !commits.isDisjoint(with: others.flatMap(\.theirChoices).compactMap(\.fetchedCommit))
+            || model.overruled.contains { model.own.versions[$0]?.fetched != nil }
+        hasContestedBranches = !model.contestedBranches.isEmpty
         obstacleToMove = (others + [model]).first { model.family.contains($0.name) && $0.isChangedByPrimary }.map {
             "It may belong to a move between \(model.family.sorted().joined(separator: " and ")), and the primary has "
                 + "changed \($0.name)."
@@ -76,6 +80,9 @@ struct ReplayConflicts {
             if model.own.versions[version.version]?.root == version.root { withdrawnParents.insert(version.version) }
             if version.root != served { withdrawnFiles[version.root] = version.reference }
         }
+        for version in model.laterWithdrawn where version.root != served {
+            withdrawnFiles[version.root] = version.reference
+        }
     }
 
     private func withdrawal(in version: ModelVersion) -> String? {
@@ -93,10 +100,12 @@ struct ReplayConflicts {
             return ReplaySkip(
                 step == .bring(word) ? .unsaved : .settled, "Orphans of a later failover have changed it.")
         }
-        if hasFetchedChoices, step != .alias(word), let version = model.own.versions[word], version.fetched != nil {
+        if step != .alias(word), let version = model.own.versions[word], version.fetched != nil,
+            hasFetchedChoices || hasContestedBranches && there != nil
+        {
             return ReplaySkip(
                 version.isSingleFile && version.isDeleted ? .settled : .undecided,
-                "A fetched commit was deleted, undeleted or retired at the primary.")
+                "Both sites have changed what is fetched of this model. Repeat this change at the primary.")
         }
         switch step {
         case .bring: return model.own.versions[word].flatMap(conflict(bringing:))

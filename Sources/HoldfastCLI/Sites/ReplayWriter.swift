@@ -3,9 +3,6 @@ internal import Primitives
 
 /// Carries out one step of a replay at the primary.
 struct ReplayWriter {
-    /// When a replayed listing was first published. Without it, a later replay would take it for a newer fetch.
-    private static let timeLabel = "hf-listed"
-
     let model: DivergedModel
     let store: Store
     let global: GlobalOptions
@@ -101,22 +98,14 @@ struct ReplayWriter {
         return root == version.root ? nil : ReplaySkip(.undecided, "Its files have arrived with another commit ID.")
     }
 
-    private static func time(of listing: ModelVersion) -> UInt64 {
-        listing.labels[timeLabel].flatMap { UInt64($0) } ?? listing.publishedMilliseconds
-    }
-
     /// A push from a directory would leave some names out, so this one copies the files as streams.
     private func push(_ version: ModelVersion, ifLatest: ModelAlias.Condition?) async throws -> ModelVersion {
         var labels = version.labels
         // The primary may never hear of a `main` that was deleted here, and must not take it for empty.
         if !version.isOnMain, labels[Resolver.parentLabel] == "" { labels[Resolver.parentLabel] = "/" }
-        if let listing = version.fetched, listing.revision != nil {
-            labels[Self.timeLabel] = String(Self.time(of: version))
-            let newer = try await store.withListings(of: model.name, .linearizable).filter {
-                Self.time(of: $0) > Self.time(of: version) && !model.done.contains(.bring($0.version))
-                    && $0.revision > model.parted
-            }.sorted { $0.revision < $1.revision }
-            labels.merge(listing.labels(leaving: [], joining: newer.compactMap(\.fetched))) { $1 }
+        if version.fetched != nil, !version.isSingleFile {
+            let there = try await store.withListings(of: model.name, .linearizable)
+            labels.merge(model.labels(of: version, joining: there)) { $1 }
         }
         var options = PushOptions(version: version.version, message: version.message, labels: labels)
         (options.isRetired, options.ifLatest, options.isCopy) = (version.retired, ifLatest, ifLatest != nil)
