@@ -22,17 +22,21 @@ extension DivergedModel {
         return last
     }
 
-    /// The contested branches that are at another commit at the primary, although it has not fetched them later.
+    /// The contested branches, except those that the primary has at this site's commit or a later one. That commit must
+    /// be whole and not retired, or else the primary may serve any older one.
     var staleBranches: [String] {
         // A push has ended the fetching.
         guard theirs.latest?.isFetched != false else { return [] }
         let listings = theirs.versions.values.filter { !$0.isDeleted && $0.fetched?.revision != nil }
             .sorted { $0.revision > $1.revision }
         let fetched = listings.compactMap(\.fetched)
+        let wholes = Dictionary(
+            grouping: theirs.versions.values.filter { !$0.isDeleted && !$0.isPartial }, by: \.fetchedCommit)
         return contestedBranches.filter { branch, here in
             let spellings = Resolver.spellings(of: branch, among: fetched)
             guard let place = fetched.firstIndex(where: { spellings.contains($0.revision ?? "") }) else { return true }
             let there = listings[place]
+            guard wholes[there.fetchedCommit]?.contains(where: \.retired) == false else { return true }
             let isLater = there.revision > parted && there.listedMilliseconds > here.listedMilliseconds
             return there.fetchedCommit != here.fetchedCommit && !isLater
         }.keys.sorted()

@@ -46,7 +46,7 @@ struct DivergedModel {
     private(set) var withdrawn: Set<String> = []
     /// The names that the orphans of a later failover have changed. They win, even if they needed no write.
     let overruled: Set<String>
-    /// The versions that those orphans have published and withdrawn. The primary may never hear of them.
+    /// The versions that those orphans have published and withdrawn, in any model. The primary may never hear of them.
     let laterWithdrawn: [ModelVersion]
     /// The versions that this site has published.
     private(set) var made: Set<String> = []

@@ -51,7 +51,7 @@ struct ModelReplay {
         guard models[name]?.see(versions, events) == nil else { return }
         models[name] = DivergedModel(
             name, parted: branch.parted, history: branch.histories[name, default: []].reversed(),
-            overruled: branch.overruled[name] ?? [], laterWithdrawn: branch.laterWithdrawn[name] ?? [],
+            overruled: branch.overruled[name] ?? [], laterWithdrawn: branch.laterWithdrawn,
             versions: versions, events: events)
     }
 
@@ -131,8 +131,8 @@ struct ModelReplay {
         for branch in model.staleBranches {
             document.modelsUndecided.append("\(name)@\(branch)")
             StandardError.line(
-                "Both sites have fetched commits of \(name), so \(branch) stays where the primary has it. "
-                    + "Fetch it again, or give the right commit an alias.")
+                "Both sites have fetched commits of \(name), so \(branch) may be at an old one. "
+                    + "Import that branch again with all its files.")
         }
         if raced.contains(name) {
             document.modelsUndecided.append(name)

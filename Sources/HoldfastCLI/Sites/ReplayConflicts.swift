@@ -46,6 +46,7 @@ struct ReplayConflicts {
         hasFetchedChoices =
             model.theirChoices.contains { $0.fetched != nil }
             || !commits.isDisjoint(with: others.flatMap(\.theirChoices).compactMap(\.fetchedCommit))
+            || !commits.isDisjoint(with: model.laterWithdrawn.compactMap(\.fetchedCommit))
             || model.overruled.contains { model.own.versions[$0]?.fetched != nil }
         hasContestedBranches = !model.contestedBranches.isEmpty
         obstacleToMove = (others + [model]).first { model.family.contains($0.name) && $0.isChangedByPrimary }.map {
@@ -75,13 +76,12 @@ struct ReplayConflicts {
         let theirs = model.theirs.versions.values.filter { !model.done.contains(.bring($0.version)) }
         let (served, visible) = (theirs.latest?.root, Set(theirs.filter { !$0.isDeleted && !$0.retired }.map(\.root)))
         for version in model.withdrawn.sorted().compactMap({ model.theirs.versions[$0] }) where !version.isPartial {
-            // Deleting a Hub tag withdraws no files that another version still has.
-            if version.resolvable.tag != nil, !version.retired, visible.contains(version.root) { continue }
+            guard version.withdrawsFiles(beside: visible) else { continue }
             if model.own.versions[version.version]?.root == version.root { withdrawnParents.insert(version.version) }
             if version.root != served { withdrawnFiles[version.root] = version.reference }
         }
-        for version in model.laterWithdrawn where version.root != served {
-            withdrawnFiles[version.root] = version.reference
+        for version in model.laterWithdrawn where version.name.lowercased() == model.name.lowercased() {
+            if version.root != served { withdrawnFiles[version.root] = version.reference }
         }
     }
 
@@ -160,6 +160,9 @@ struct ReplayConflicts {
         if model.theirChanges.aliases.contains(alias) {
             return ReplaySkip(.settled, "The primary has changed it meanwhile.")
         }
+        if model.own.aliases[alias] == nil, model.staleBranches.map(Resolver.word).contains(alias) {
+            return ReplaySkip(.undecided, "It hides a fetched branch that may be at an old commit.")
+        }
         guard let target = model.own.live(model.own.aliases[alias]), model.theirs.has(target) else { return nil }
         if let obstacleToMove { return ReplaySkip(.undecided, obstacleToMove) }
         guard let twin = model.withdrawn.contains(target.version) ? target.reference : withdrawnFiles[target.root]
@@ -209,6 +212,13 @@ extension DivergedModel {
 }
 
 extension ModelVersion {
+    /// Deleting a Hub tag withdraws no files that another version still has.
+    ///
+    /// - Parameter visible: the roots of the versions that are neither deleted nor retired.
+    func withdrawsFiles(beside visible: Set<String>) -> Bool {
+        retired || isDeleted && (resolvable.tag == nil || !visible.contains(root))
+    }
+
     /// A move keeps the version's name and message, and `model copy` writes a new message.
     func isMoved(to copy: ModelVersion) -> Bool {
         isDeleted && name != copy.name && copy.fetched == nil && !isPartial

@@ -26,8 +26,8 @@ struct ReplayPlan {
         /// For each model, the versions and aliases that this branch has changed, and those that a later one has.
         fileprivate var words: [String: Set<String>] = [:]
         fileprivate(set) var overruled: [String: Set<String>] = [:]
-        /// For each model, the versions whose files a later branch has published and withdrawn.
-        fileprivate(set) var laterWithdrawn: [String: [ModelVersion]] = [:]
+        /// The versions that later branches have published and withdrawn.
+        fileprivate(set) var laterWithdrawn: [ModelVersion] = []
 
         /// Whether this branch changed a key.
         func decides(_ key: Key) -> Bool { keys[key] != nil || cleared.contains { $0.contains(key) } }
@@ -79,18 +79,18 @@ struct ReplayPlan {
         let last = branches[branches.count - 1]
         for place in branches.indices.dropLast() {
             branches[place].overruled.merge(last.words) { $0.union($1) }
-            branches[place].laterWithdrawn.merge(last.histories.mapValues(Self.withdrawn), uniquingKeysWith: +)
+            branches[place].laterWithdrawn += last.histories.values.flatMap(Self.withdrawn)
         }
     }
 
-    /// The versions that a history has published, and whose files it has left only in deleted or retired versions.
+    /// The versions that a history has published, and then deleted or retired.
     private static func withdrawn(in history: [SiteOrphan.Change]) -> [ModelVersion] {
         var versions: [String: ModelVersion] = [:]
         for change in history.reversed() {
-            if case .published(let version) = change, !version.isPartial { versions[version.version] = version }
+            if case .published(let version) = change, !version.isSingleFile { versions[version.version] = version }
             if case .deleted(_, let word) = change { versions[word]?.isDeleted = true }
         }
         let visible = Set(versions.values.filter { !$0.isDeleted && !$0.retired }.map(\.root))
-        return versions.values.filter { !visible.contains($0.root) }
+        return versions.values.filter { $0.withdrawsFiles(beside: visible) }
     }
 }

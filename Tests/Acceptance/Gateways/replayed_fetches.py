@@ -25,6 +25,9 @@ CASES = {
     "pruned": ("part A|part B, delete A|part B id", "A", True),
     "listed": ("part A|part B, delete A|small C", "A", True),
     "other": ("whole A|whole B, whole C|whole C dev", "A", True),
+    "begun": ("whole A|whole B|small C", "A", True),
+    "rollback": ("whole A, whole B|whole A, small C|small C", "B", True),
+    "hidden": ("part B, whole A id, main A|part C, main -|small D", "A", True),
     "read": ("part A|whole B, whole C|whole A", "C", False),
 }
 
@@ -36,8 +39,8 @@ def test_a_replay_mixes_no_histories_of_fetches_and_undoes_no_deletion_of_a_comm
     def act(site, part):
         for name, (steps, _, _) in CASES.items():
             for verb, word, *rest in filter(None, map(str.split, steps.split("|")[part].split(","))):
-                if verb == "delete":
-                    site("model", "delete", f"t/{name}@{commits[name, word]}")
+                if verb in ("delete", "main"):
+                    acts(**{name: verb if word == "-" else f"{verb} {commits[name, word]}"})(site)
                     continue
                 branch, files = (*rest, "main")[0], {"w": word.encode(), "shared": b"1", "x": (name + word).encode()}
                 if (name, word) not in commits:
@@ -87,21 +90,24 @@ def test_what_later_orphans_have_repeated_and_deleted_does_not_become_main(world
     hub, (old, new) = FakeHub(world), pair(world)
     hub.commit("t/pr", {"w": b"main"})
     proposed = hub.commit("t/pr", {"w": b"stranger", "x": b"1"}, branch="refs/pr/7")
+    spelled = hub.commit("t/case", {"w": b"deleted"})
 
-    def first(site, *options):
+    def first(site, *options, spelling="t/case"):
         imports(site, hub, *options, name="t/pr@refs/pr/7")
-        acts(upload="commit")(site)
+        imports(site, hub, name=spelling)
+        acts(upload="commit", tagged="commit")(site)
 
     def second(site):
-        first(site, "--include", "x")
-        acts(pr=f"delete {proposed}", upload="delete latest")(site)
+        first(site, "--include", "x", spelling="t/CASE")
+        acts(pr=f"delete {proposed}", CASE=f"delete {spelled}", upload="delete latest",
+             tagged="tag best, delete latest")(site)
 
-    acts(upload="push v1")(old)
+    acts(upload="push v1", tagged="push v1")(old)
     lose(old, new, first, acts())
     new("site", "switchover")
     lose(old, new, second, acts())
     old("site", "orphans", "replay", "--if-unchanged", "--save-skipped", world.path("saved"), status=3)
-    expect_mains(new, pr=404, upload="v1")
+    expect_mains(new, pr=404, case=404, upload="v1", tagged="v1")
 
 
 def test_a_push_in_another_letter_case_hides_only_a_model_that_the_primary_has_left_alone(world):
