@@ -12,7 +12,8 @@ internal import NIOCore
 ///     partial-name           under another name of the upstream's model: a pointer to this one
 ///
 /// The name of a deleted version cannot be used again, so each of these is followed by `NAME.2`, `NAME.3` and so on.
-/// A listing also gets its next name when another branch comes to name its commit.
+/// A listing also gets its next name when another branch comes to name its commit. The numbers can have gaps,
+/// because a replay, an extract and an import from a bucket leave deleted versions behind.
 struct FetchedModel: Sendable {
     /// Where the cluster has a file.
     struct Place: Sendable {
@@ -129,7 +130,12 @@ struct FetchedModel: Sendable {
         while true {
             let word = Self.word(stem, number)
             let found = try await catalog.read(as: store) { try await $0.version(word, of: name, consistency: $1) }
-            guard let found else { return (nil, word) }
+            guard let found else {
+                let later = try await catalog.read(as: store) {
+                    try await $0.fetchedVersion(of: name, continuing: stem + ".", $1)
+                }
+                return (later, later?.version ?? word)
+            }
             if !found.isDeleted, found.version == word, found.fetchedCommit != nil { return (found, word) }
             number += 1
         }
@@ -173,9 +179,10 @@ struct FetchedModel: Sendable {
         let history = try await catalog.everyVersion(of: name, as: store)
         if let known = seen.listing(among: history) { return known }
         let stem = Self.listPrefix + commit.sha
-        let taken = history.count { $0.version.hasPrefix(stem) }
-        for number in taken + 1...taken + Limits.commitAttemptsMax {
-            var options = options(Self.word(stem, number), "The files of \(seen.revision) at \(upstream)", listing)
+        let taken = Set(history.map(\.version).filter { $0.hasPrefix(stem) })
+        let words = (1...taken.count + Limits.commitAttemptsMax).map { Self.word(stem, $0) }
+        for word in words where !taken.contains(word) {
+            var options = options(word, "The files of \(seen.revision) at \(upstream)", listing)
             options.labels.merge(commit.card.labels) { $1 }
             options.labels[FetchedVersion.revisionLabel] = seen.revision
             options.labels[FetchedVersion.upstreamNameLabel] = commit.name

@@ -119,11 +119,14 @@ enum ModelRequests {
         guard point.revision >= point.compactRevision else {
             throw HoldfastError(.compacted, "The history was compacted while the list was read. Try again.")
         }
+        // A page of a hidden model passes over all its versions, so it is never short.
+        let isShort = asked.stem != nil && asked.name.map { rights.allows(.model(.pull, $0)) } == true
+        let limit = view.isShared ? RequestLimits.sharedVersionsMax : RequestLimits.versionsPage
         return try RequestService.rows { () throws(RowError) in
             let found = try ModelReader.page(
-                of: asked.name, for: rights, after: asked.after?.key,
-                limit: view.isShared ? RequestLimits.sharedVersionsMax : RequestLimits.versionsPage,
-                mustBeWhole: view.isShared, at: point, rows: view.rows)
+                of: asked.name, for: rights, after: asked.after?.key ?? asked.stem,
+                limit: isShort ? RequestLimits.stemPage : limit, mustBeWhole: view.isShared && !isShort, at: point,
+                rows: view.rows)
             guard let found else { return nil }
             let isFourth = try ModelReader.featureVersion(rows: view.rows) >= FeatureVersion.fourth
             let includesFreed = isFourth && asked.includesFreed == true
@@ -168,6 +171,8 @@ struct ModelFilter: Codable, Sendable {
     var partialPrefix: String?
     /// True adds the versions that are deleted for good.
     var includesFreed: Bool?
+    /// The list begins behind this version's name, and has short pages. Release 0.2.0 ignores it.
+    var stem: String?
 }
 
 struct ModelQuestion: Codable, Sendable {

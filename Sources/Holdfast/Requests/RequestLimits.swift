@@ -31,6 +31,8 @@ enum RequestLimits {
     static let sharedVersionsMax: UInt64 = 32
     /// Versions in one page of a list or a history. With the longest notes and aliases, they are 5 MB: less than a frame.
     static let versionsPage: UInt64 = 256
+    /// Versions in one page of a search by the start of their names, which rarely finds any.
+    static let stemPage: UInt64 = 4
     /// Tokens or roles in one page. With the longest patterns, they are 4 MB.
     static let accessPage = 256
     /// Chunks that one `model.newChunks` looks at: 4 GiB of a model.
