@@ -29,7 +29,7 @@ extension DivergedModel {
         guard theirs.latest?.isFetched != false else { return [] }
         let listings = theirs.versions.values.filter { !$0.isDeleted && $0.fetched?.revision != nil }
             .sorted { $0.revision > $1.revision }
-        let fetched = listings.compactMap(\.fetched)
+        let (fetched, rivals) = (listings.compactMap(\.fetched), newListings(among: listings))
         let wholes = Dictionary(
             grouping: theirs.versions.values.filter { !$0.isDeleted && !$0.isPartial }, by: \.fetchedCommit)
         return contestedBranches.filter { branch, here in
@@ -37,6 +37,9 @@ extension DivergedModel {
             guard let place = fetched.firstIndex(where: { spellings.contains($0.revision ?? "") }) else { return true }
             let there = listings[place]
             guard wholes[there.fetchedCommit]?.contains(where: \.retired) == false else { return true }
+            // A fetch may have come while the replay was copying a listing, which then hides it.
+            let rival = rivals.last { spellings.contains($0.fetched?.revision ?? "") }
+            if let rival, rival.fetchedCommit != there.fetchedCommit { return true }
             let isLater = there.revision > parted && there.listedMilliseconds > here.listedMilliseconds
             return there.fetchedCommit != here.fetchedCommit && !isLater
         }.keys.sorted()

@@ -31,6 +31,8 @@ struct ModelMerge {
     private let missingMove: ModelVersion?
     /// This site's live versions, by their roots.
     private let kept: [String: [ModelVersion]]
+    /// The steps that would delete the whole versions of each fetched commit.
+    private let commitDeletions: [String?: [Step]]
 
     /// - Parameters:
     ///   - others: as for `ReplayConflicts`.
@@ -41,6 +43,8 @@ struct ModelMerge {
         missingCopies = Dictionary(copies.map { ($0.root, $0) }) { $1 }
         missingMove = copies.first { model.family.contains($0.name) }
         kept = Dictionary(grouping: model.own.versions.values.filter { !$0.isDeleted && !$0.isPartial }, by: \.root)
+        commitDeletions = Dictionary(grouping: model.own.versions.values.filter(\.isFetched), by: \.fetchedCommit)
+            .mapValues { $0.map { Step.delete($0.version) } }
         let rules = ReplayConflicts(of: model, beside: others)
         for step in wanted { conflicts[step] = refused[step] ?? rules.conflict(with: step) }
         // In a model that nobody has pushed, the upstream decides what is `latest`.
@@ -205,9 +209,8 @@ struct ModelMerge {
         }
         // An undelete must bring it back retired.
         if trial.left.contains(.retire(word)) { return ReplaySkip(.undecided, "Its retirement is skipped.") }
-        guard version.isPartial, let commit = version.fetchedCommit, trial.left.contains(.delete(commit)) else {
-            return nil
-        }
+        guard version.isPartial, commitDeletions[version.fetchedCommit]?.contains(where: trial.left.contains) == true
+        else { return nil }
         return ReplaySkip(.settled, "Its commit stays.")
     }
 

@@ -3,11 +3,13 @@
 import json
 
 from harness.checks import same
+from harness.fake_hub import FakeHub
 from harness.homes import QUICK, Home, drop_cache, stored
 from harness.pairs import follow
 
 from .replayed_choices import acts, expect_mains
 from .replayed_names import lose
+from .slow_upstream import imports
 
 # The steps at both sites, the lost version, and the primary's step during its copy.
 CASES = {
@@ -45,3 +47,28 @@ def test_a_write_during_a_copy_stays_main_or_makes_the_model_undecided(world):
     same((objects, document["modelsUndecided"], document["modelsLacking"]),
          ({}, ["t/back", "t/unpin", "t/word"], ["t/guarded@v2"]), "the unread, undecided and lacking models are")
     expect_mains(new, guarded="commit", busy="v6")
+
+
+def test_a_fetch_during_the_copy_of_a_listing_makes_its_branch_undecided(world):
+    hub, old, new = FakeHub(world), world.site(settings=QUICK), world.site()
+    home, waiting = Home(old), [new]
+    follow(new, old)
+    new.token = old.token
+
+    def fetch(site):
+        hub.commit("t/m", {"w": b"new" if site is new else b"old"})
+        imports(site, hub, name="t/m")
+
+    lose(old, new, lambda site: (fetch(site), stored(site)), acts())
+    drop_cache(old, old.nodes[0])
+    objects = set(home.largest(100))
+
+    def write(request):
+        if request.method == "GET" and request.name in objects and waiting:
+            fetch(waiting.pop())
+
+    home.liar.hook = write
+    old("site", "orphans", "replay", "--if-unchanged", "--json", status=3, says='"modelsUndecided":["t/m@main"]')
+    imports(new, hub, name="t/m")
+    old("site", "orphans", "replay", "--if-unchanged")
+    expect_mains(new, m="new")
