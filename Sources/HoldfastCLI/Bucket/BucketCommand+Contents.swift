@@ -81,7 +81,7 @@ extension BucketCommand {
 
         func run() async throws {
             let (location, names) = (try BucketCommand.location(url, key: key), try BucketCommand.names(models))
-            let (found, status, versions) = try await global.withStore(showing: "bucket import") { store, _ in
+            let (found, status, stored) = try await global.withStore(showing: "bucket import") { store, _ in
                 let former = try await store.bucketStatus()?.url
                 let setup = try await store.attachBucket(location)
                 if let former, former != setup.url {
@@ -127,6 +127,8 @@ extension BucketCommand {
                     "WARNING: The import began without a hold, so the owner may have deleted some of these versions. "
                         + "\(trouble) See: holdfast bucket check")
             }
+            let versions = stored.filter { !$0.isDeleted && !$0.isPartial }
+            Self.warnOfMixedFetches(among: stored, imported: Set(found.imported))
             Self.warnOfNewLatest(among: versions, imported: Set(found.imported))
             Self.warnOfOtherMain(among: versions, imported: Set(found.imported))
             Self.warnOfOtherNames(among: versions, found)
@@ -136,7 +138,7 @@ extension BucketCommand {
         /// A failure must not cost the import's report. A token may be allowed to import, and not to pull.
         private static func visibleVersions(in store: Store) async -> [ModelVersion] {
             do throws(HoldfastError) {
-                return try await store.models()
+                return try await store.withListings(of: nil, .linearizable)
             } catch {
                 StandardError.text("WARNING: The import may have changed which versions are latest. \(error.message)")
                 return []
@@ -153,6 +155,18 @@ extension BucketCommand {
                     "WARNING: The latest version is now the imported \(latest.reference), and no longer "
                         + "\(former.reference). To undo that, retire each imported version with a higher name. See: "
                         + "holdfast model list \(latest.name)")
+            }
+        }
+
+        /// A fetch that finds no new commit leaves no trace, so nothing tells which cluster saw the upstream last.
+        private static func warnOfMixedFetches(among all: [ModelVersion], imported: Set<String>) {
+            for (name, versions) in Dictionary(grouping: all, by: \.name).sorted(by: { $0.key < $1.key }) {
+                let areNew = Set(versions.filter { $0.fetched != nil }.map { imported.contains("\($0.reference)") })
+                guard areNew == [true, false], versions.latest?.isFetched != false else { continue }
+                StandardError.text(
+                    "WARNING: This cluster had fetched \(name) too, so its branches may now be at old commits. Its "
+                        + "latest version is \(versions.latest?.version ?? "none"). Import each branch that you use "
+                        + "from the upstream again.")
             }
         }
 

@@ -6,6 +6,7 @@ from harness.checks import same
 from harness.doors import node_door
 from harness.fake_hub import FakeHub
 from harness.homes import QUICK, Home, stored
+from harness.sites import Site
 
 from .names import NAME, gateway, imports, load, model
 from .replayed_names import lose_and_replay
@@ -49,6 +50,9 @@ def test_a_recovered_commit_loads_and_follows_a_rollback_of_the_upstream(world, 
     door = node_door(site)
     gateway(site, hub).get(f"/api/models/{NAME}")
     same([load(door, NAME), load(door, NAME, first)], [files, files], "the recovered commit has")
+    site("model", "delete", f"{NAME}@latest")
+    site("model", "undelete", f"{NAME}@{first}")
+    same(site.pull(NAME), files, "the undeleted commit has")
     for _ in range(2):
         hub.commit(NAME, later := model("later"))
         imports(site, hub, NAME)
@@ -56,3 +60,37 @@ def test_a_recovered_commit_loads_and_follows_a_rollback_of_the_upstream(world, 
         hub.branches[NAME, "main"] = first
         imports(site, hub, NAME)
         same([load(door, NAME), site.pull(NAME)], [files, files], "after the rollback, main and latest have")
+    site("model", "retire", f"{NAME}@{first}")
+    same(site.pull(NAME), later, "after the retirement, latest has")
+
+
+def test_an_import_from_a_bucket_brings_back_no_commit_that_only_this_cluster_has_deleted(world):
+    """The deletion of t/kept is in the backup, and the owner has fetched that commit again."""
+    hub, site, place = FakeHub(world), world.site(settings=QUICK), world.folder()
+    home, commits = Home(site), {}
+
+    def fetch_and_delete(site, name, revision="main"):
+        imports(site, hub, f"{name}@{revision}")
+        site("model", "delete", f"{name}@{commits[name]}")
+
+    for name in ("t/kept", "t/gone"):
+        hub.commit(name, {"w": b"A"})
+        imports(site, hub, name)
+        commits[name] = hub.commit(name, {"w": b"B"})
+    fetch_and_delete(site, "t/kept")
+    site.adopt(place)
+    site.back_up()
+    fetch_and_delete(site, "t/gone")
+    for name in commits:
+        imports(site, hub, name)
+    stored(site)
+    site("bucket", "check")
+    site.kill_all()
+    heir = Site.restore(world, place)
+    fetch_and_delete(heir, "t/gone", commits["t/gone"])
+    heir("bucket", "import", home.url, "t/gone", "--key", home.key, status=1, says="has deleted its commit")
+    heir("bucket", "import", home.url, "t/kept", "--key", home.key, says="had fetched t/kept too")
+    same([heir.pull(name)["w"] for name in commits], [b"B", b"A"], "the latest versions have")
+    node_door(heir).get(f"/t/gone/resolve/{commits['t/gone']}/w", status=404)
+    heir("model", "retire", f"t/kept@{commits['t/kept']}")
+    same(heir.pull("t/kept"), {"w": b"A"}, "after the retirement, latest has")

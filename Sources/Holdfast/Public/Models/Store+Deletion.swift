@@ -158,8 +158,9 @@ extension Store {
         var parts: [String] = []
         if let word = reference.version, Hex.isDigits(String(word.prefix(40)), count: 40) {
             let all = try await storedVersions(of: reference.name)
-            parts = all.parts(deletedWith: word)
-            versions = all.parts(deletedAsPartial: word) ?? versions
+            let meant = all.name(ofCommit: word)
+            parts = all.parts(deletedWith: meant)
+            versions = all.parts(deletedAsPartial: meant) ?? [meant]
         }
         _ = try await change(versions + parts, of: reference.name, to: .undeleted)
         return versions
@@ -176,8 +177,11 @@ extension Store {
     ///
     /// - Throws: `invalidArgument` if the reference names no version; `notFound`.
     public func retire(_ reference: ModelReference) async throws(HoldfastError) {
-        guard let version = reference.version else {
+        guard var version = reference.version else {
             throw HoldfastError(.invalidArgument, "Name the version to retire: \(reference.name)@VERSION")
+        }
+        if Hex.isDigits(version, count: 40) {
+            version = try await models(named: reference.name).name(ofCommit: version)
         }
         _ = try await router.command(.deletion(Deletion(retiring: [version], of: reference.name)), deadline: deadline)
     }
@@ -268,6 +272,13 @@ extension ModelVersion {
 }
 
 extension [ModelVersion] {
+    /// This word, unless it is the ID of a commit that is here only under a later name, such as `ID.2`.
+    fileprivate func name(ofCommit word: String) -> String {
+        guard !contains(where: { $0.version == word }) else { return word }
+        let copies = filter { $0.isFetched && $0.fetchedCommit == word }
+        return copies.max { $0.revision < $1.revision }?.version ?? word
+    }
+
     /// Whether these versions include a commit that is only partly fetched.
     fileprivate var haveOnlyPartsOfCommit: Bool {
         let wholes = Set(filter(\.isFetched).map(\.fetchedCommit))

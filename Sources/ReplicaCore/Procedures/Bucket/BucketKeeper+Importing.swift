@@ -84,7 +84,8 @@ extension BucketKeeper {
                             changed[Resolver.refLabel] = fetched.commit
                         }
                     }
-                    if try await revive(each.entry, changing: changed, record, bucket) {
+                    let isWithdrawn = Self.isWithdrawn(each.version, by: present, recorded: fetched[name] ?? [])
+                    if try await revive(each.entry, changing: changed, isWithdrawn: isWithdrawn, record, bucket) {
                         outcome.imported.append(each.version.fullName)
                         keys.append((each.version.fullName, each.entry.key))
                     } else {
@@ -156,6 +157,18 @@ extension BucketKeeper {
         return (left, present)
     }
 
+    /// Whether this cluster has deleted the commit of a listing or a whole version, perhaps under another name.
+    /// A deletion does not count if the bucket's owner may have made it too, and has then fetched the commit again.
+    private static func isWithdrawn(_ version: StoredVersion, by listings: [StoredVersion], recorded: [Found]) -> Bool {
+        guard let fetched = version.fetched, !fetched.isPartial || fetched.revision != nil else { return false }
+        let own = listings.filter { $0.fetched?.commit == fetched.commit }
+        guard own.allSatisfy(\.record.isDeleted) else { return false }
+        return own.contains { gone in
+            gone.record.time > version.record.time
+                || recorded.contains { $0.version.version == gone.version && $0.entry.state == .listed }
+        }
+    }
+
     /// Sorts versions by when they were published. That order decides what `latest` is and what `--keep` frees.
     /// The versions of one owner are sorted by revision, because a clock may be wrong.
     /// Between owners, the time decides.
@@ -198,8 +211,7 @@ extension BucketKeeper {
     /// Returns false if the cluster has the version already.
     private func revive(
         _ entry: RecordedVersion.Entry, changing labels: [String: String], isRepair: Bool = false,
-        _ record: BucketRecord,
-        _ bucket: any OpenBucket
+        isWithdrawn: Bool = false, _ record: BucketRecord, _ bucket: any OpenBucket
     )
         async throws(Refusal) -> Bool
     {
@@ -220,6 +232,8 @@ extension BucketKeeper {
                 throw Refusal(.alreadyExists, "This cluster has deleted it. \(advice)")
             }
             if try await read(record, { try ModelReader.hasPublished(own.record, rows: $1) }) { return false }
+        } else if isWithdrawn {
+            throw Refusal(.alreadyExists, "This cluster has deleted its commit. Import it into another cluster.")
         }
         func run(_ command: Command) async throws(Refusal) {
             if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) { throw refusal }
