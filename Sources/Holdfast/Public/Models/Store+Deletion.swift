@@ -181,7 +181,13 @@ extension Store {
             throw HoldfastError(.invalidArgument, "Name the version to retire: \(reference.name)@VERSION")
         }
         if Hex.isDigits(version, count: 40) {
-            version = try await models(named: reference.name).name(ofCommit: version)
+            let all = try await withListings(of: reference.name, .linearizable)
+            let live = all.filter { !$0.isDeleted && ($0.fetchedCommit == version || $0.version == version) }
+            guard live.isEmpty || !live.allSatisfy(\.isPartial) else {
+                throw HoldfastError(.notFound, "\(reference) is only partly fetched, so it cannot be retired.")
+            }
+            // The cluster refuses a deleted copy, which could come back unretired. A retired one must not hide a new copy.
+            version = all.filter { !($0.isDeleted && $0.retired) }.name(ofCommit: version)
         }
         _ = try await router.command(.deletion(Deletion(retiring: [version], of: reference.name)), deadline: deadline)
     }
