@@ -160,9 +160,11 @@ extension BucketCommand {
 
         /// A fetch that finds no new commit leaves no trace, so nothing tells which cluster saw the upstream last.
         private static func warnOfMixedFetches(among all: [ModelVersion], imported: Set<String>) {
+            let changed = Set(imported.map { String($0.prefix { $0 != "@" }) })
             for (name, versions) in Dictionary(grouping: all, by: \.name).sorted(by: { $0.key < $1.key }) {
-                let areNew = Set(versions.filter { $0.fetched != nil }.map { imported.contains("\($0.reference)") })
-                guard areNew == [true, false], versions.latest?.isFetched != false else { continue }
+                guard changed.contains(name), versions.latest?.isFetched != false,
+                    versions.contains(where: { $0.fetched != nil && !imported.contains("\($0.reference)") })
+                else { continue }
                 StandardError.text(
                     "WARNING: This cluster had fetched \(name) too, so its branches may now be at old commits. Its "
                         + "latest version is \(versions.latest?.version ?? "none"). Import each branch that you use "

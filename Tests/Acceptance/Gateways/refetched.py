@@ -27,7 +27,7 @@ def bucket_import(world, fetch):
 
 
 def extract(world, fetch):
-    site, fresh, place = world.site(), world.site(), world.folder()
+    site, fresh, place = world.site(), world.site(settings=QUICK), world.folder()
     fetch(site)
     site.adopt(place)
     site.back_up()
@@ -92,5 +92,52 @@ def test_an_import_from_a_bucket_brings_back_no_commit_that_only_this_cluster_ha
     heir("bucket", "import", home.url, "t/kept", "--key", home.key, says="had fetched t/kept too")
     same([heir.pull(name)["w"] for name in commits], [b"B", b"A"], "the latest versions have")
     node_door(heir).get(f"/t/gone/resolve/{commits['t/gone']}/w", status=404)
-    heir("model", "retire", f"t/kept@{commits['t/kept']}")
-    same(heir.pull("t/kept"), {"w": b"A"}, "after the retirement, latest has")
+
+
+def test_an_import_from_a_bucket_brings_no_part_of_an_erased_commit(world):
+    """The cluster had one commit in another letter case, and the other without its listing."""
+    hub, site, other, place = FakeHub(world), world.site(settings=QUICK), world.site(settings=QUICK), world.folder()
+    home = Home(site)
+    for name in ("t/case", "t/extract"):
+        hub.commit(name, model(name))
+    imports(other, hub, "t/CASE")
+    for name in ("t/case", "t/extract"):
+        imports(site, hub, name)
+    site.adopt(place)
+    site.back_up()
+    stored(site)
+    site("bucket", "check")
+    other("backup", "extract", "--model", "t/extract", *place.options)
+    for name in ("t/CASE", "t/extract"):
+        other("model", "delete", name, "--now")
+    other("bucket", "import", home.url, "--key", home.key, "--json", status=1, says='"imported":[]')
+    for name in ("t/case", "t/extract"):
+        node_door(other).get(f"/{name}/resolve/main/weights.bin", status=404)
+
+
+def test_retiring_a_commit_succeeds_only_if_its_id_cannot_bring_it_back(world):
+    hub, site = FakeHub(world), world.site()
+    for name, verbs, status in (("t/deleted", ["delete"], "failure"), ("t/retired", ["retire", "delete"], 0)):
+        for content in (b"A", b"B"):
+            last = hub.commit(name, {"w": content, "x": content * 2})
+            imports(site, hub, name)
+        for verb in verbs:
+            site("model", verb, f"{name}@{last}")
+        imports(site, hub, name, "--exclude", "x")
+        site("model", "retire", f"{name}@{last}", status=3, says="only partly fetched")
+        imports(site, hub, name)
+        site("model", "retire", f"{name}@{last}", status=status)
+        same(site.pull(name)["w"], b"B" if status else b"A", f"the latest version of {name} has")
+
+
+def test_a_commit_that_the_owner_of_a_bucket_has_extracted_stays_erased(world):
+    """The bucket has no record of its listing, although the owner has deleted nothing."""
+    hub, other = FakeHub(world), world.site(settings=QUICK)
+    hub.commit(NAME, model("erased"))
+    imports(other, hub, NAME, "--include", "config.json")
+    other("model", "delete", NAME, "--now")
+    home = Home(owner := extract(world, lambda site: imports(site, hub, NAME)))
+    stored(owner)
+    owner("bucket", "check")
+    other("bucket", "import", home.url, "--key", home.key, status=1, says="has deleted its commit")
+    same(other.versions(), {}, "the versions are")

@@ -43,6 +43,9 @@ extension BucketKeeper {
         }
         let models = Dictionary(grouping: all.filter { names.isEmpty || $0.version.isAmong(names) }, by: \.version.name)
         let fetched = Dictionary(grouping: all.filter { $0.version.fetched != nil }, by: \.version.name)
+        let deletions = DeletedCommits(
+            among: fetched.isEmpty ? [] : try await versions(record).all,
+            isListed: Dictionary(all.map { ($0.version.fullName, $0.entry.state == .listed) }) { $0 || $1 })
         for (name, found) in models.sorted(by: { $0.key < $1.key }) {
             func isWanted(_ each: Found) -> Bool {
                 each.entry.state == .listed || names.contains(each.version.fullName)
@@ -70,6 +73,7 @@ extension BucketKeeper {
             outcome.deleted += found.filter { !isWanted($0) }.map(\.version.fullName)
             var (left, present) = try await listings(of: name, among: fetched[name] ?? [], without: labels, record)
             var listed: Set<String> = []
+            let withdrawn = deletions.withdrawn(among: wanted.map(\.version))
             for each in wanted {
                 do throws(Refusal) {
                     let newer = present.lazy.filter { $0.record.time > each.version.record.time }.compactMap(\.fetched)
@@ -84,7 +88,7 @@ extension BucketKeeper {
                             changed[Resolver.refLabel] = fetched.commit
                         }
                     }
-                    let isWithdrawn = Self.isWithdrawn(each.version, by: present, recorded: fetched[name] ?? [])
+                    let isWithdrawn = withdrawn.contains(each.version.version)
                     if try await revive(each.entry, changing: changed, isWithdrawn: isWithdrawn, record, bucket) {
                         outcome.imported.append(each.version.fullName)
                         keys.append((each.version.fullName, each.entry.key))
@@ -155,18 +159,6 @@ extension BucketKeeper {
         var left = Self.ordered(all).filter { !wanted.contains($0.version.version) }.compactMap(Self.source)
         for place in left.indices.dropFirst() { left[place].order = max(left[place].order, left[place - 1].order + 1) }
         return (left, present)
-    }
-
-    /// Whether this cluster has deleted the commit of a listing or a whole version, perhaps under another name.
-    /// A deletion does not count if the bucket's owner may have made it too, and has then fetched the commit again.
-    private static func isWithdrawn(_ version: StoredVersion, by listings: [StoredVersion], recorded: [Found]) -> Bool {
-        guard let fetched = version.fetched, !fetched.isPartial || fetched.revision != nil else { return false }
-        let own = listings.filter { $0.fetched?.commit == fetched.commit }
-        guard own.allSatisfy(\.record.isDeleted) else { return false }
-        return own.contains { gone in
-            gone.record.time > version.record.time
-                || recorded.contains { $0.version.version == gone.version && $0.entry.state == .listed }
-        }
     }
 
     /// Sorts versions by when they were published. That order decides what `latest` is and what `--keep` frees.
