@@ -35,7 +35,7 @@ struct DivergedModel {
     let name: String
     /// The last revision that both sites have.
     let parted: Revision
-    /// This model and all that this site's moves link to it; empty without a move.
+    /// The old and new names of this model, if this site has moved it. Otherwise it is empty.
     var family: Set<String> = []
     private(set) var own: ModelState
     private(set) var theirs = ModelState([], aliases: [:])
@@ -57,7 +57,7 @@ struct DivergedModel {
     /// What this run has done, and what it has written to for that.
     private(set) var done: Set<Step> = []
     private var written = Items()
-    /// Counts the looks at which somebody else had pushed to `main`, moved its alias, or changed a version.
+    /// How many reads found that somebody else had pushed to `main`, moved its alias, or changed a version.
     private(set) var surprises = 0
 
     /// - Parameters:

@@ -28,7 +28,7 @@ extension Store {
         try await versions(ModelFilter(name: name, partialPrefix: ""), consistency)
     }
 
-    /// The first fetched version whose name goes on from this stem, and that is not deleted. The cost does not grow with
+    /// The first fetched version that is not deleted and whose name begins with `stem`. The cost does not grow with
     /// the model's other versions.
     package func fetchedVersion(of name: String, continuing stem: String, _ consistency: ReadConsistency)
         async throws(HoldfastError) -> ModelVersion?

@@ -18,7 +18,7 @@ struct DeletedCommits {
     func withdrawn(among wanted: [StoredVersion]) -> Set<String> {
         let commits = Self.byCommit(wanted)
         let gone = Set(commits.filter { isWithdrawn($0.key, arrivingAs: $0.value) }.keys)
-        // As in a deletion, single files stay with any other commit that has no whole version.
+        // Another commit that is only partly fetched may need the single files, so they are imported then.
         let sharesFiles = commits.contains { commit, versions in
             !gone.contains(commit) && versions.allSatisfy { $0.fetched?.isPartial == true }
         }
