@@ -76,6 +76,12 @@ struct UpstreamRange: Sendable {
         let stated = head.headers.first(name: "Content-Range") ?? ""
         guard head.status == .ok || head.status == .partialContent && stated.hasPrefix("bytes \(rest.lowerBound)-")
         else {
+            if head.status == .partialContent {
+                throw HoldfastError(
+                    .unavailable,
+                    "The upstream \(upstream) has sent a part of \(source.name) with a wrong or missing Content-Range. "
+                        + "Check it, and any proxy before it.", details: [Upstream.statusDetail: "206"])
+            }
             throw head.status == .rangeNotSatisfiable ? source.wrong("size") : upstream.refusal(head, of: source.name)
         }
         isIgnored = head.status == .ok
