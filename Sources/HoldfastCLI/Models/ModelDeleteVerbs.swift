@@ -31,6 +31,10 @@ struct ModelDelete: AsyncParsableCommand {
         let reference = try model.reference()
         let deletion = try await global.withStore { try await $0.deleteModel(reference, now: now, force: force) }
         if global.json { StandardOutput.json(DeletionDocument(deletion)) } else { deletion.print() }
+        guard deletion.leavesFiles else { return }
+        StandardError.text(
+            "WARNING: Single files of \(deletion.name) stay, because a partly fetched commit may need them. They go "
+                + "when you erase that commit too. See: holdfast model list --partial")
     }
 }
 
@@ -52,6 +56,7 @@ struct ModelUndelete: AsyncParsableCommand {
         var name: String
         var versions: [String]
         var unavailable: [String]?
+        var stillDeleted: [String]?
     }
 
     @OptionGroup
@@ -61,14 +66,24 @@ struct ModelUndelete: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
-        let (versions, lost) = try await global.withStore { store in
+        let (versions, left, lost) = try await global.withStore { store in
             let versions = try await store.undeleteModel(reference)
-            return (versions, await Self.unavailable(among: versions, of: reference.name, in: store))
+            let left = try await store.deletions(ofCommitIn: reference)
+            return (versions, left, await Self.unavailable(among: versions, of: reference.name, in: store))
         }
         if global.json {
-            StandardOutput.json(Document(name: reference.name, versions: versions, unavailable: lost))
+            StandardOutput.json(
+                Document(
+                    name: reference.name, versions: versions, unavailable: lost, stillDeleted: left.isEmpty ? nil : left
+                ))
         } else {
             StandardOutput.line("Undeleted \(words(for: versions, of: reference.name)).")
+        }
+        for word in left {
+            let rest = ["\(reference.name)@\(word)"] + GlobalOptions.placeWords(in: CommandLine.arguments)
+            StandardError.text(
+                "WARNING: Another fetch of this commit stays deleted, with its branches. To bring it back too: "
+                    + "holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")
         }
         guard let lost, !lost.isEmpty else { return }
         StandardError.text(
@@ -176,10 +191,7 @@ extension ModelDeletion {
             Hex.isDigits(commit, count: 40)
             ? [commit, FetchedVersion.filePrefix, FetchedVersion.listingPrefix + commit] : []
         let isOne = versions.allSatisfy { word in word == first || own.contains { word.hasPrefix($0) } }
-        // A later deletion may take files that this commit shares. Only an undelete by commit ID restores them.
-        let isTyped = CommandLine.arguments.contains { $0.hasSuffix(first) }
-        let word = first.hasPrefix(FetchedVersion.listingPrefix) && !isTyped ? commit : first
-        let target = isOne && !versions.isEmpty ? "\(name)@\(word)" : name
+        let target = isOne && !versions.isEmpty ? "\(name)@\(first)" : name
         if !isOne { StandardOutput.line("An undelete without a version also brings back what was deleted earlier.") }
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)
         StandardOutput.line("Undo it with: holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")

@@ -407,7 +407,7 @@ def test_a_partial_commit_is_undeleted_by_its_id_and_without_earlier_deletions(w
     door = gateway(site, hub)
     for branch in ("old", "dev"):
         part = load(door, NAME, branch, ["weights.bin"])
-    site("model", "delete", f"{NAME}@{old}", says=f"model undelete {NAME}@{old}")
-    site("model", "delete", f"{NAME}@{dev}", says=f"model undelete {NAME}@{dev}")
+    site("model", "delete", f"{NAME}@{old}", says=f"model undelete {NAME}@partial-list-{old}")
+    site("model", "delete", f"{NAME}@{dev}", says=f"model undelete {NAME}@partial-list-{dev}")
     site("model", "undelete", f"{NAME}@{dev}")
     same([site.pull(NAME), load(node_door(site), NAME, "dev", ["weights.bin"])], [good, part], "latest and dev have")

@@ -112,6 +112,9 @@ def test_an_import_from_a_bucket_brings_no_part_of_an_erased_commit(world):
         other("model", "delete", name, "--now")
     other("bucket", "import", home.url, "--key", home.key, "--json", status=1, says='"imported":[]')
     for name in ("t/case", "t/extract"):
+        gateway(other, hub).get(f"/api/models/{name}/revision/{hub.branches[name, 'main']}")
+    other("bucket", "import", home.url, "--key", home.key, "--json", status=1, says='"imported":[]')
+    for name in ("t/case", "t/extract"):
         node_door(other).get(f"/{name}/resolve/main/weights.bin", status=404)
 
 
@@ -141,3 +144,67 @@ def test_a_commit_that_the_owner_of_a_bucket_has_extracted_stays_erased(world):
     owner("bucket", "check")
     other("bucket", "import", home.url, "--key", home.key, status=1, says="has deleted its commit")
     same(other.versions(), {}, "the versions are")
+
+
+def undo_of(site, version):
+    """Deletes it, and returns what the command says to undelete."""
+    return site("model", "delete", version).output.decode().split("holdfast model undelete ")[1].split()[0]
+
+
+def test_an_undelete_undoes_one_deletion_of_a_commit_and_names_the_others(world):
+    hub, site = FakeHub(world), world.site()
+    for content in (b"A", b"B"):
+        last = hub.commit(NAME, {"w": content, "x": content * 2})
+        imports(site, hub, NAME)
+    pinned = f"{NAME}@{last}"
+    site("model", "delete", pinned)
+    imports(site, hub, pinned, "--exclude", "x")
+    undo = undo_of(site, pinned)
+    same(site.json("model", "undelete", undo)["stillDeleted"], [last], "the deletions that are left are")
+    same(node_door(site).get(f"/{NAME}/resolve/{last}/w").body, b"B", "the undeleted part has")
+    same(site.pull(NAME)["w"], b"A", "after the undo of the later deletion, latest has")
+
+    site("model", "delete", pinned, "--now")
+    imports(site, hub, NAME)
+    site("model", "delete", f"{NAME}@latest")
+    imports(site, hub, pinned)
+    site("model", "undelete", pinned)
+    same(site.pull(NAME)["w"], b"B", "after an undelete beside a copy that was fetched by its ID, latest has")
+
+
+def test_erasing_a_commit_leaves_a_shared_file_to_one_that_was_deleted_whole_and_fetched_in_part(world):
+    hub, site = FakeHub(world), world.site()
+    for name, is_deleted_again in (("t/live", False), ("t/undone", True)):
+        kept = hub.commit(name, {"shared": b"S", "x": b"B"})
+        imports(site, hub, name)
+        site("model", "delete", f"{name}@{kept}")
+        erased = hub.commit(name, {"shared": b"S", "x": b"C"})
+        imports(site, hub, name)
+        imports(site, hub, f"{name}@{kept}", "--exclude", "x")
+        undo = undo_of(site, f"{name}@{kept}") if is_deleted_again else None
+        site("model", "delete", f"{name}@{erased}", "--now", says="Single files")
+        if undo:
+            site("model", "undelete", undo)
+        same(node_door(site).get(f"/{name}/resolve/{kept}/shared").body, b"S", f"the shared file of {name} has")
+        node_door(site).get(f"/{name}/resolve/{kept}/x", status=503)
+
+
+def test_an_undo_leaves_an_extracted_commit_deleted(world):
+    """That commit has no listing, so a later deletion of one could pass for its last step."""
+    hub = FakeHub(world)
+    pinned = f"{NAME}@{hub.commit(NAME, model('withdrawn'))}"
+    site = extract(world, lambda site: imports(site, hub, NAME))
+    site("model", "delete", pinned)
+    imports(site, hub, pinned, "--include", "config.json")
+    site("model", "undelete", undo_of(site, pinned), says="stays deleted")
+    same(site.versions(), {}, "the whole versions are")
+
+
+def test_a_shared_file_is_erased_with_the_last_commit_that_had_it(world):
+    hub, site, commits = FakeHub(world), world.site(), []
+    for content in (b"A", b"B"):
+        commits.append(hub.commit(NAME, {"shared": b"S", "x": content}))
+        imports(site, hub, NAME, "--exclude", "x")
+    for commit, *options in ((commits[0], "--now"), (commits[1],), (commits[1], "--now")):
+        site("model", "delete", f"{NAME}@{commit}", *options)
+    site("model", "undelete", NAME, status=3, says="can be undeleted")

@@ -18,6 +18,8 @@ public struct ModelDeletion: Sendable, Hashable {
     public var hasSecondSite = false
     /// Whether the cluster has a bucket. It keeps the bytes for a grace period; see `Store.checkBucket`.
     public var hasBucket = false
+    /// Whether an erased commit's model still has single files that no whole commit accounts for.
+    package var leavesFiles = false
 }
 
 extension Store {
@@ -43,7 +45,16 @@ extension Store {
             looked = try await revisionForDeletion(in: reference.name)
             chosen = try await versions(deletedAs: reference, now: now)
         }
-        return try await delete(chosen, of: reference.name, now: now, force: force, listingsAsAt: looked)
+        var leavesFiles = false
+        if now, reference.version != nil, chosen.contains(where: { $0.fetched != nil && !$0.isSingleFile }) {
+            let going = Set(chosen.map(\.version))
+            let rest = try await storedVersions(of: reference.name).filter { !going.contains($0.version) }
+            let wholes = Set(rest.filter(\.isFetched).map(\.fetchedCommit))
+            leavesFiles = rest.contains { $0.isSingleFile && !wholes.contains($0.fetchedCommit) }
+        }
+        var deletion = try await delete(chosen, of: reference.name, now: now, force: force, listingsAsAt: looked)
+        deletion.leavesFiles = leavesFiles
+        return deletion
     }
 
     /// Deletes a single file of fetched commits, unless a commit that stays has no whole version, and may need it.
@@ -133,6 +144,7 @@ extension Store {
 
     /// Brings a deleted version back, or all of them if the reference names none. Deleted aliases do not come back,
     /// and of a Hub tag's versions, only the last one that was not freed does. A fetched commit brings its listings.
+    /// If a commit was deleted several times, one call undoes one deletion: that of the named version, or else the last.
     ///
     /// - Returns: the versions. A version that is named and was not deleted counts too.
     /// - Throws: `notFound` if there is nothing to bring back, or the bytes were freed. `alreadyExists` if
@@ -156,14 +168,18 @@ extension Store {
             )
         }
         var parts: [String] = []
-        if let word = reference.version, Hex.isDigits(String(word.prefix(40)), count: 40) {
-            let all = try await storedVersions(of: reference.name)
-            let meant = all.name(ofCommit: word)
-            parts = all.parts(deletedWith: meant)
-            versions = all.parts(deletedAsPartial: meant) ?? [meant]
+        if let word = reference.version, let commit = CommitDeletions.commit(in: word) {
+            (versions, parts) = CommitDeletions(of: commit, among: try await storedVersions(of: reference.name))
+                .undone(by: word)
         }
         _ = try await change(versions + parts, of: reference.name, to: .undeleted)
         return versions
+    }
+
+    /// One word for each deletion of the same fetched commit that an undelete can still undo, the earliest first.
+    package func deletions(ofCommitIn reference: ModelReference) async throws(HoldfastError) -> [String] {
+        guard let commit = reference.version.flatMap(CommitDeletions.commit) else { return [] }
+        return CommitDeletions(of: commit, among: try await storedVersions(of: reference.name)).words
     }
 
     /// Brings one pushed version back, with a condition like `PushOptions.ifLatest`. That needs feature version 5.
@@ -188,6 +204,12 @@ extension Store {
             }
             // The cluster refuses a deleted copy, which could come back unretired. A retired one must not hide a new copy.
             version = all.filter { !($0.isDeleted && $0.retired) }.name(ofCommit: version)
+            if let copy = live.first(where: \.isFetched), all.contains(where: { $0.version == version && $0.isDeleted })
+            {
+                throw HoldfastError(
+                    .notFound,
+                    "\(reference) is deleted, and was fetched again. Use: holdfast model retire \(copy.reference)")
+            }
         }
         _ = try await router.command(.deletion(Deletion(retiring: [version], of: reference.name)), deadline: deadline)
     }
@@ -297,37 +319,13 @@ extension [ModelVersion] {
         // Another commit that can still be undeleted must not lose its files for good.
         let others = filter { (now || !$0.isDeleted) && $0.fetchedCommit != commit }
         let wholes = Set(others.filter(\.isFetched).map(\.fetchedCommit))
-        let areShared = others.haveOnlyPartsOfCommit
+        let areShared = Dictionary(grouping: others) { $0.fetchedCommit ?? "" }
+            .contains { CommitDeletions(of: $0.key, among: $0.value).mayNeedFiles }
         return filter { part in
             guard part.isPartial, part.fetched?.sameAs == nil else { return false }
             guard part.isSingleFile else { return part.fetchedCommit == commit }
             return !areShared
-                && (part.fetchedCommit == commit || !part.isDeleted && !wholes.contains(part.fetchedCommit))
+                && (part.fetchedCommit == commit || (now || !part.isDeleted) && !wholes.contains(part.fetchedCommit))
         }
-    }
-
-    /// What the last deletion of a partly fetched commit has taken; nil if this is no such commit.
-    fileprivate func parts(deletedAsPartial commit: String) -> [String]? {
-        guard !contains(where: { $0.version == commit }) else { return nil }
-        let listings = filter { $0.fetchedCommit == commit && $0.fetched?.revision != nil }
-        guard let last: UInt64 = listings.compactMap(\.freedAfterMilliseconds).max() else { return nil }
-        // A file that it needs may have the label of another commit, and may have gone with a later deletion.
-        return (filter(\.isSingleFile) + listings).filter { $0.freedAfterMilliseconds ?? 0 > last &- 60_000 }
-            .map(\.version)
-    }
-
-    /// The listings and other copies of a whole commit that were deleted with it.
-    fileprivate func parts(deletedWith word: String) -> [String] {
-        guard let whole = first(where: { $0.version == word && $0.isFetched && $0.isDeleted }) else { return [] }
-        let deleted = filter { $0.isDeleted && $0.fetchedCommit == whole.fetchedCommit && $0.version != word }
-        let times: [UInt64] = deleted.filter(\.isFetched).compactMap(\.freedAfterMilliseconds)
-        let first: UInt64 = whole.freedAfterMilliseconds ?? 0
-        let next: UInt64 = times.filter { $0 > first }.min() ?? .max
-        // A deletion of many versions takes several steps, and the listings go last.
-        let span = first..<Swift.min(next, first + 60_000)
-        return deleted.filter {
-            ($0.isFetched || $0.fetched?.revision != nil) && span.contains($0.freedAfterMilliseconds ?? 0)
-        }
-        .map(\.version)
     }
 }

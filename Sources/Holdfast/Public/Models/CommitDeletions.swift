@@ -1,0 +1,101 @@
+internal import Primitives
+internal import ReplicaCore
+
+/// The deletions of one fetched commit that can still be undone. A read may fetch a deleted commit again, whole or in
+/// part, so there can be several. This is a pure value.
+struct CommitDeletions {
+    /// One deletion.
+    private struct Group {
+        var time: UInt64
+        var wholes: [String]
+        var listings: [ModelVersion]
+    }
+
+    /// A deletion of many versions takes several steps within this time, and the listings go last.
+    private static let spanMilliseconds: UInt64 = 60_000
+
+    private let commit: String
+    private let all: [ModelVersion]
+    /// The times of the steps that took as many versions as a step can.
+    private let fullSteps: Set<UInt64>
+    /// The earliest stands first.
+    private var groups: [Group] = []
+
+    /// - Parameter all: the versions of the model that are not freed.
+    init(of commit: String, among all: [ModelVersion]) {
+        (self.commit, self.all) = (commit, all)
+        let sizes = Dictionary(all.lazy.map { ($0.deletedMilliseconds, 1) }, uniquingKeysWith: +)
+        fullSteps = Set(sizes.filter { $0.value >= Limits.deletionVersionsMax }.keys)
+        let own = all.filter {
+            $0.isDeleted && $0.fetchedCommit == commit && ($0.isFetched || $0.fetched?.revision != nil)
+        }
+        let steps: [UInt64: [ModelVersion]] = Dictionary(grouping: own, by: \.deletedMilliseconds)
+        var goesOn = false
+        for (time, step) in steps.sorted(by: { $0.key < $1.key }) {
+            let (wholes, listings) = (step.filter(\.isFetched).map(\.version), step.filter(\.isPartial))
+            if goesOn, wholes.isEmpty, let last = groups.last, time - last.time < Self.spanMilliseconds,
+                listings.allSatisfy({ $0.publishedMilliseconds <= last.time })
+            {
+                groups[groups.count - 1].listings += listings
+            } else {
+                groups.append(Group(time: time, wholes: wholes, listings: listings))
+            }
+            goesOn = listings.isEmpty || fullSteps.contains(time)
+        }
+    }
+
+    /// The commit in an ID, or in the name of a whole version or a listing.
+    static func commit(in word: String) -> String? {
+        let commit = String(word.trimmingPrefix(FetchedVersion.listingPrefix).prefix(40))
+        return Hex.isDigits(commit, count: 40) ? commit : nil
+    }
+
+    /// For each deletion, a word that undoes it and no other.
+    var words: [String] { groups.compactMap { $0.wholes.first ?? $0.listings.first?.version } }
+
+    /// Whether the commit is served from single files, or would be after an undelete.
+    var mayNeedFiles: Bool {
+        let live = all.filter { !$0.isDeleted && $0.fetchedCommit == commit }
+        return groups.contains { $0.wholes.isEmpty }
+            || !live.contains(where: \.isFetched) && live.contains { $0.fetched?.revision != nil }
+    }
+
+    /// The versions that an undelete of this word reports, and those that come back with them.
+    func undone(by word: String) -> (versions: [String], parts: [String]) {
+        let isBareID = word == commit && !all.contains { $0.version == word }
+        let live = all.last { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit }?.version
+        let named = groups.first { $0.wholes.contains(word) || $0.listings.contains { $0.version == word } }
+        guard let group = isBareID ? groups.last : named else { return ([isBareID ? live ?? word : word], []) }
+        let listings = group.listings.map(\.version)
+        // Only its time links a later step to a whole version, which is too little to bring withdrawn weights back.
+        let later = group.listings.first { $0.version == word && $0.deletedMilliseconds > group.time }
+        if later == nil, let whole = group.wholes.contains(word) ? word : group.wholes.last {
+            return ([whole], group.wholes.filter { $0 != whole } + listings)
+        }
+        return ((live == nil ? files(of: group) : []) + listings, [])
+    }
+
+    /// The single files that were there when a deletion began. One that the commit needs may have the label of another
+    /// commit, and may have gone with a later deletion.
+    private func files(of group: Group) -> [String] {
+        let listed: UInt64 = group.listings.map(\.publishedMilliseconds).min() ?? 0
+        let ended: UInt64 = group.listings.map(\.deletedMilliseconds).max() ?? 0
+        let files = all.filter(\.isSingleFile)
+        let isOneStep = files.contains { $0.deletedMilliseconds == group.time }
+        let begun: UInt64 = isOneStep ? group.time : group.time &- Self.spanMilliseconds
+        // A full step may be from an attempt that failed long before.
+        let wanted = files.filter { file in
+            let time = file.deletedMilliseconds
+            guard file.isDeleted else { return true }
+            return file.publishedMilliseconds <= ended && time >= listed && (time >= begun || fullSteps.contains(time))
+        }
+        // A file that was fetched again has a number behind a dot. One copy is enough.
+        return Dictionary(grouping: wanted) { $0.version.prefix { $0 != "." } }.values
+            .filter { $0.allSatisfy(\.isDeleted) }.compactMap { $0.max { $0.revision < $1.revision }?.version }.sorted()
+    }
+}
+
+extension ModelVersion {
+    /// When it was deleted; 0 if it is live. All versions of one step of a deletion have the same time.
+    fileprivate var deletedMilliseconds: UInt64 { freedAfterMilliseconds.map { $0 &- Limits.deletedMilliseconds } ?? 0 }
+}
