@@ -75,7 +75,8 @@ package struct FetchedVersion: Sendable {
             let (reached, number) = (onMain[...last].map(\.version.date).max() ?? date, String(onMain[last].order))
             labels[Self.rankOnMainLabel] = "\(reached) \(String(repeating: "0", count: 20 - number.count))\(number)"
         } else {
-            labels[Resolver.refLabel] = listings.last { $0.version.commit == commit }?.version.revision
+            labels[Resolver.refLabel] =
+                listings.last { $0.version.commit == commit && !(isListed && $0.isDeleted) }?.version.revision
         }
         return labels
     }

@@ -103,6 +103,7 @@ package enum Resolver {
         guard pushed.isEmpty else { return pushed.max { precedes(all[$0].word, all[$1].word) } }
         let listings = Dictionary(grouping: all.filter { $0.fetched?.revision != nil }) { $0.fetched?.commit }
         // A commit has several copies if it was deleted, fetched again and undeleted.
+        let copies = Dictionary(grouping: all.filter { $0.fetched?.isPartial == false }) { $0.fetched?.commit }
         let retired = Set(
             all.filter { $0.isRetired && !$0.isDeleted && $0.fetched?.isPartial == false }.map(\.fetched?.commit))
         return visible.compactMap { index -> (index: Int, rank: (UInt64, String, UInt64))? in
@@ -112,10 +113,12 @@ package enum Resolver {
             }
             let own = listings[fetched.commit] ?? []
             let earlier = own.filter { $0.order < version.order }
-            // A deleted listing counts for a commit that is undeleted, but not for one that a read has fetched again.
-            let fetchedAt =
-                earlier.filter { !$0.isDeleted }.map(\.order).min() ?? (version.ref == nil ? 0 : version.order)
-            let named = own.filter { $0.fetched?.revision == main && $0.order >= fetchedAt }.map(\.order).max()
+            // A deleted listing counts only for a commit that was undeleted without its listings.
+            let isBare = !earlier.isEmpty && earlier.allSatisfy(\.isDeleted) && version.ref == nil
+            // Later ones may belong to another copy.
+            let end: UInt64 = !isBare ? 0 : copies[fetched.commit]?.count == 1 ? .max : version.order
+            let named = own.filter { $0.fetched?.revision == main && (!$0.isDeleted || $0.order < end) }.map(\.order)
+                .max()
             guard named != nil || fetched.rankOnMain != nil || version.ref == nil && earlier.isEmpty else { return nil }
             return (index, (named ?? 0, fetched.rankOnMain ?? fetched.date, version.order))
         }.max { $0.rank < $1.rank }?.index
@@ -200,10 +203,11 @@ package enum Resolver {
         // The upstream may have a branch or a tag called `latest`, which comes first.
         let meansLatest = spelling == main || spelling == "latest" && listed.isEmpty
         let other = meansLatest ? latest : listed.isEmpty && revision == word ? commit(digitsMin: 5) : nil
-        // It stands where its newest listing stood, even if that was deleted.
-        let place = all.filter {
+        // It stands where its newest listing stands, or else where a deleted one stood.
+        let own = all.filter {
             $0.fetched?.revision == spelling && $0.fetched?.commit == other.flatMap { all[$0].fetched?.commit }
-        }.map(\.order).max()
+        }
+        let place: UInt64? = own.filter { !$0.isDeleted }.map(\.order).max() ?? own.map(\.order).max()
         var kept = listed
         if let other { kept.insert(other, at: listed.count { all[$0].order >= place ?? 0 }) }
         return .upstream(kept: kept.filter { commits.insert(all[$0].fetched?.commit).inserted })

@@ -50,6 +50,8 @@ import Testing
         model.fetch("1", as: "refs/heads/main")
         #expect(model.latest == "11", "main has gone back")
         model.fetch("7", as: "main", whole: false, isDeleted: true)
+        #expect(model.latest == "11", "only the pull request was undeleted")
+        model.fetch("7", as: "main", whole: false)
         #expect(model.latest == "77", "the pull request was merged")
         model.add("0.1")
         #expect(model.latest == "0.")
