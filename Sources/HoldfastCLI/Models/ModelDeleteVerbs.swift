@@ -33,8 +33,8 @@ struct ModelDelete: AsyncParsableCommand {
         if global.json { StandardOutput.json(DeletionDocument(deletion)) } else { deletion.print() }
         guard deletion.leavesFiles else { return }
         StandardError.text(
-            "WARNING: Single files of \(deletion.name) stay, because a partly fetched commit may need them. They go "
-                + "when you erase that commit too. See: holdfast model list --partial")
+            "WARNING: Single files of \(deletion.name) stay. To erase them, delete their commit by its ID with --now "
+                + "once no other commit is partly fetched. See: holdfast model list --partial")
     }
 }
 
@@ -82,7 +82,7 @@ struct ModelUndelete: AsyncParsableCommand {
         for word in left {
             let rest = ["\(reference.name)@\(word)"] + GlobalOptions.placeWords(in: CommandLine.arguments)
             StandardError.text(
-                "WARNING: Another fetch of this commit stays deleted, with its branches. To bring it back too: "
+                "WARNING: Another part of this commit stays deleted, so a branch may not be back. To undelete it: "
                     + "holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")
         }
         guard let lost, !lost.isEmpty else { return }
@@ -184,15 +184,10 @@ extension ModelDeletion {
             StandardOutput.line("If the second site has a bucket, run 'holdfast bucket check' there to erase its copy.")
         }
         guard freedAfterMilliseconds != nil else { return }
-        // A fetched commit brings its own listings back. The model's name would also undo earlier deletions.
-        let first = versions.first { !$0.hasPrefix(FetchedVersion.filePrefix) } ?? versions.first ?? ""
-        let commit = String(first.trimmingPrefix(FetchedVersion.listingPrefix).prefix(40))
-        let own =
-            Hex.isDigits(commit, count: 40)
-            ? [commit, FetchedVersion.filePrefix, FetchedVersion.listingPrefix + commit] : []
-        let isOne = versions.allSatisfy { word in word == first || own.contains { word.hasPrefix($0) } }
-        let target = isOne && !versions.isEmpty ? "\(name)@\(first)" : name
-        if !isOne { StandardOutput.line("An undelete without a version also brings back what was deleted earlier.") }
+        let target = undoWord.map { "\(name)@\($0)" } ?? name
+        if undoWord == nil {
+            StandardOutput.line("An undelete without a version also brings back what was deleted earlier.")
+        }
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)
         StandardOutput.line("Undo it with: holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")
     }

@@ -208,3 +208,26 @@ def test_a_shared_file_is_erased_with_the_last_commit_that_had_it(world):
     for commit, *options in ((commits[0], "--now"), (commits[1],), (commits[1], "--now")):
         site("model", "delete", f"{NAME}@{commit}", *options)
     site("model", "undelete", NAME, status=3, says="can be undeleted")
+
+
+def test_an_undo_brings_back_pushed_versions_whose_names_begin_like_a_commit(world):
+    site = world.site()
+    for suffix in ("", "-fp16"):
+        site.publish(f"m@{'a' * 40}{suffix}")
+    before = site.versions()
+    site("model", "undelete", undo_of(site, "m"))
+    same(site.versions(), before, "after the undo, the versions are")
+
+
+def test_an_undeleted_branch_does_not_take_main_from_a_fetch_that_stays_deleted(world):
+    hub, site, good = FakeHub(world), world.site(), model("good")
+    hub.commit(NAME, good)
+    bad = hub.commit(NAME, model("bad"), branch="dev")
+    for branch in ("main", "dev"):
+        imports(site, hub, f"{NAME}@{branch}")
+    undo = undo_of(site, f"{NAME}@{bad}")
+    hub.branches[NAME, "main"] = bad
+    imports(site, hub, NAME)
+    site("model", "delete", f"{NAME}@latest")
+    site("model", "undelete", undo, says="stays deleted")
+    same([site.pull(NAME), load(node_door(site), NAME)], [good, good], "latest and main have")

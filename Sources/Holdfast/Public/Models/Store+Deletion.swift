@@ -20,6 +20,8 @@ public struct ModelDeletion: Sendable, Hashable {
     public var hasBucket = false
     /// Whether an erased commit's model still has single files that no whole commit accounts for.
     package var leavesFiles = false
+    /// The version whose undelete undoes all of this; nil if only the model's name does.
+    package var undoWord: String?
 }
 
 extension Store {
@@ -97,7 +99,9 @@ extension Store {
             }
             if let commit { chosen += twins + all.parts(onlyOf: commit, now: now) }
         }
-        guard !chosen.isEmpty else { throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, nil)) }
+        guard !chosen.isEmpty else {
+            throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, all.isEmpty ? nil : reference.version))
+        }
         // Versions that were deleted before keep their own day.
         if !now, chosen.contains(where: { !$0.isDeleted }) { chosen.removeAll(where: \.isDeleted) }
         return chosen
@@ -273,7 +277,7 @@ extension Store {
         return ModelDeletion(
             name: name, versions: versions, aliases: models.flatMap(\.aliases), bytes: cost.bytes.first,
             freedAfterMilliseconds: now ? nil : (changed + models).compactMap(\.freedAfterMilliseconds).min(),
-            hasSecondSite: cost.hasSecondSite, hasBucket: cost.hasBucket == true)
+            hasSecondSite: cost.hasSecondSite, hasBucket: cost.hasBucket == true, undoWord: models.undoWord)
     }
 
     /// Returns one version of each step.
@@ -300,6 +304,16 @@ extension ModelVersion {
 }
 
 extension [ModelVersion] {
+    /// The only version, or the head of the only fetched commit, which brings its other parts back.
+    fileprivate var undoWord: String? {
+        guard count > 1 else { return first?.version }
+        let heads = filter { !$0.isSingleFile }
+        guard heads.allSatisfy({ $0.isFetched || $0.fetched?.revision != nil }),
+            Set(heads.map(\.fetchedCommit)).count == 1
+        else { return nil }
+        return (heads.first(where: \.isFetched) ?? heads.first)?.version
+    }
+
     /// This word, unless it is the ID of a commit that is here only under a later name, such as `ID.2`.
     fileprivate func name(ofCommit word: String) -> String {
         guard !contains(where: { $0.version == word }) else { return word }
