@@ -257,11 +257,14 @@ struct FetchedModel: Sendable {
             throw HoldfastError(
                 .preconditionFailed, "Somebody has pushed \(name) in another letter case, so it is not fetched.")
         }
+        // From feature version 5, the publish checks this too.
         guard try await self.listing(of: listing.commit) != nil else {
             throw HoldfastError(.preconditionFailed, "Somebody has deleted \(name)@\(listing.commit) during its fetch.")
         }
         do {
-            return try await store.push(sources, as: name, options: options(word, Upstream.message, listing))
+            var options = options(word, Upstream.message, listing)
+            options.needsListing = true
+            return try await store.push(sources, as: name, options: options)
         } catch {
             guard let fault = error.details["fault"], let path = error.details["file"] else { throw error }
             throw HoldfastError(

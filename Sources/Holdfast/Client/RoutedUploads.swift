@@ -12,7 +12,7 @@ struct RoutedUploads: UploadPlane {
     private let notes: VersionNotes
     /// As `Publication.ifLatest`.
     private let ifLatest: String?
-    private let isCopy, isRetired: Bool
+    private let isCopy, isRetired, needsListing: Bool
     /// All requests of a push belong to this history. The push ends if the client has to go on with another one.
     private let history: ClientHistory
     /// What `send` has sent.
@@ -21,9 +21,9 @@ struct RoutedUploads: UploadPlane {
     /// The uploads of the cluster that the store uses now.
     init(
         store: Store, notes: VersionNotes = VersionNotes(), ifLatest: ModelAlias.Condition? = nil, isCopy: Bool = false,
-        isRetired: Bool = false
+        isRetired: Bool = false, needsListing: Bool = false
     ) {
-        (self.notes, self.isCopy, self.isRetired) = (notes, isCopy, isRetired)
+        (self.notes, self.isCopy, self.isRetired, self.needsListing) = (notes, isCopy, isRetired, needsListing)
         self.ifLatest = ifLatest.map { if case .names(let version) = $0 { version } else { "" } }
         self.store = store
         history = store.router.history
@@ -190,7 +190,8 @@ struct RoutedUploads: UploadPlane {
             upload: upload, name: name, version: version, root: root, bytes: totals.bytes, files: UInt64(totals.files),
             chunks: UInt64(totals.chunks),
             notes: VersionNotes(message: notes.message, labels: notes.labels, newBytes: totals.newBytes),
-            ifLatest: ifLatest, isCopy: isCopy ? true : nil, isRetired: isRetired ? true : nil)
+            ifLatest: ifLatest, isCopy: isCopy ? true : nil, isRetired: isRetired ? true : nil,
+            needsListing: needsListing ? true : nil)
         let kind = ifLatest == nil ? ModelRequests.publish : ModelRequests.publishIf
         do throws(HoldfastError) {
             return try await Inspector.patiently { () async throws(HoldfastError) in
@@ -201,7 +202,7 @@ struct RoutedUploads: UploadPlane {
         } catch let failure {
             do throws(HoldfastError) {
                 // The same push would be refused again, so nothing can be resumed.
-                let isOvertaken = ifLatest != nil && failure.code == .preconditionFailed
+                let isOvertaken = (ifLatest != nil || needsListing) && failure.code == .preconditionFailed
                 if isOvertaken || failure.details[Store.policyDetail] != nil { try await abort(upload) }
             } catch {
                 router.logger.warning("A refused upload stays open until it expires.", metadata: ["error": "\(error)"])

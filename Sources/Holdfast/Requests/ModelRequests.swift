@@ -85,7 +85,9 @@ enum ModelRequests {
                 totals: totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline
             ) { (publication) async throws(HoldfastError) in
                 publication.ifLatest = latest
-                publication.isCopy = asked.isCopy == true && call.parts.state.now.featureVersion >= FeatureVersion.fifth
+                if call.parts.state.now.featureVersion >= FeatureVersion.fifth {
+                    (publication.isCopy, publication.needsListing) = (asked.isCopy == true, asked.needsListing == true)
+                }
                 // A push of what was fetched needs a version of its own, or the name would go on following the upstream.
                 if asked.version == nil, try await isLatestFetched(of: asked.name, call) {
                     publication.reusesLatest = false
@@ -216,6 +218,8 @@ struct PublishRequest: Codable, Sendable {
     var isCopy: Bool?
     /// As `PushOptions.isRetired`.
     var isRetired: Bool?
+    /// As `Publication.needsListing`.
+    var needsListing: Bool?
 
     /// The totals, if a manifest can have them.
     var totals: UploadTotals {

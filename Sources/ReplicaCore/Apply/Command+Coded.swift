@@ -210,7 +210,8 @@ extension Publication: Coded {
         notes.encode(into: &writer)
         marks.encode(into: &writer)
         signed.encode(into: &writer)
-        writer.byte((reusesLatest ? 1 : 0) | (ifLatest == nil ? 0 : 2) | (isCopy ? 4 : 0))
+        let kind: UInt8 = (isCopy ? 4 : 0) | (needsListing ? 8 : 0)
+        writer.byte((reusesLatest ? 1 : 0) | (ifLatest == nil ? 0 : 2) | kind)
         if let ifLatest { writer.text(ifLatest) }
         writer.bool(uploadNumber != nil)
         if let uploadNumber { writer.varint(uploadNumber) }
@@ -232,9 +233,10 @@ extension Publication: Coded {
         publication.marks = try .decode(from: &reader)
         publication.signed = try .decode(from: &reader)
         let flags = try reader.byte()
-        guard flags < 8 else { throw .unknownTag(what: codedName, flags) }
+        guard flags < 16 else { throw .unknownTag(what: codedName, flags) }
         publication.reusesLatest = flags & 1 != 0
         publication.isCopy = flags & 4 != 0
+        publication.needsListing = flags & 8 != 0
         publication.ifLatest = flags & 2 != 0 ? try reader.text() : nil
         publication.uploadNumber = try reader.bool() ? try reader.varint() : nil
         publication.storedBytes = try reader.varint()

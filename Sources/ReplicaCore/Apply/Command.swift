@@ -199,6 +199,8 @@ package struct Publication: Sendable, Hashable {
     package var ifLatest: String?
     /// It copies a version, so it is no commit of a Hub client, whatever its labels say. It needs `FeatureVersion.fifth`.
     package var isCopy = false
+    /// It completes a fetch, so its commit must still have a listing. That needs feature version 5.
+    package var needsListing = false
     /// What the leader found in the bytes.
     package var marks = FileMarks()
     package var signed = Endorsement()

@@ -71,13 +71,20 @@ extension Applier {
         case .latest(let expected):
             return try (latest(of: name, &group)?.version ?? "") == expected ? nil : .latestHasChanged(name)
         case .listingsAsAt(let revision):
-            let keys = KeySelector.prefix(ModelName.key(name, FetchedVersion.listingPrefix))
-            var all = RowAllowance(.max, at: readPoint)
-            let listings = try read(RangeQuery(keys, space: .system, keysOnly: true), bytesMax: .max, &all, &group).kvs
-            guard listings.contains(where: { $0.modRevision > revision }) else { return nil }
+            let listings = KeySelector.prefix(ModelName.key(name, FetchedVersion.listingPrefix))
+            // The keys that begin with a hex digit. "0" alone would be a whole number, which has another key.
+            let commits = KeySelector.range(from: ModelName.key(name, "0-"), below: ModelName.key(name, "g"))
+            var changed = try versions(listings, changedAfter: revision, &group)
+            changed += try versions(commits, changedAfter: revision, &group).filter {
+                $0.name == name && $0.fetched != nil
+            }
+            // The earlier steps of the same deletion do not count.
+            guard changed.contains(where: { !$0.record.isDeleted || $0.publishedRevision > revision }) else {
+                return nil
+            }
             return Refusal(
                 .preconditionFailed,
-                "Somebody has fetched or changed a commit of \(name) meanwhile, and it may need the same files. Try again."
+                "Somebody has fetched or changed a commit of \(name) meanwhile. Try again."
             )
         }
     }

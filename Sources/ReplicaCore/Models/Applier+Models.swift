@@ -61,6 +61,9 @@ extension Applier {
             return .refused(refusal)
         }
         if let refusal = try refusal(ofCommit: wanted, &group) { return .refused(refusal) }
+        if wanted.needsListing, let refusal = try refusal(ofUnlisted: new, in: wanted.name, &group) {
+            return .refused(refusal)
+        }
         var counted = upload
         (counted.statedBytes, counted.storedBytes) = (wanted.bytes, wanted.storedBytes)
         if let refusal = try refusal(

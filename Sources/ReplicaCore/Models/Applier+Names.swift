@@ -48,6 +48,29 @@ extension Applier {
                 + "was published. \(hidesPushed ? "Upload again to add to that model." : "Choose another name.")")
     }
 
+    /// Refuses the whole version of a commit whose listings are all deleted. It would undo that deletion.
+    mutating func refusal(ofUnlisted version: Resolver.Version, in name: String, _ group: inout ApplyGroup)
+        throws(RowError) -> Refusal?
+    {
+        let commit = version.fetched?.commit ?? version.word
+        let keys = KeySelector.prefix(ModelName.key(name, FetchedVersion.listingPrefix + commit))
+        guard try versions(keys, &group).allSatisfy(\.record.isDeleted) else { return nil }
+        return Refusal(.preconditionFailed, "Somebody has deleted \(name)@\(commit) during its fetch.")
+    }
+
+    /// The versions under these keys, also the deleted ones.
+    mutating func versions(_ keys: KeySelector, changedAfter revision: UInt64 = 0, _ group: inout ApplyGroup)
+        throws(RowError) -> [StoredVersion]
+    {
+        var (all, found) = (RowAllowance(.max, at: readPoint), [StoredVersion]())
+        for kv in try read(RangeQuery(keys, space: .system), bytesMax: .max, &all, &group).kvs
+        where kv.modRevision > revision {
+            guard let version = StoredVersion(kv) else { throw .corrupted("the row of a model version") }
+            found.append(version)
+        }
+        return found
+    }
+
     private func spellings(of name: String, _ group: inout ApplyGroup) throws(RowError) -> [Resolver.Spelling] {
         group.overlay.settle()
         return try ModelReader.spellings(of: name, at: readPoint, rows: group.overlay)

@@ -4,7 +4,8 @@ package struct Deletion: Sendable, Hashable {
     package enum Condition: Sendable, Hashable {
         /// `latest` names this version. Empty if there must be none.
         case latest(String)
-        /// No listing of a fetched commit has changed after this revision. Such a commit may need the single files.
+        /// No listing or whole version of a fetched commit has come or come back after this revision. It may need the
+        /// single files, or belong to the commit that is deleted.
         case listingsAsAt(UInt64)
     }
 

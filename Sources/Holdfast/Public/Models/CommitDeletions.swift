@@ -60,19 +60,21 @@ struct CommitDeletions {
             || !live.contains(where: \.isFetched) && live.contains { $0.fetched?.revision != nil }
     }
 
-    /// The versions that an undelete of this word reports, and those that come back with them.
-    func undone(by word: String) -> (versions: [String], parts: [String]) {
+    /// The versions that an undelete of this word reports, those that come back with them, and all single files
+    /// that must be live afterwards.
+    func undone(by word: String) -> (versions: [String], parts: [String], shared: [String]) {
         let isBareID = word == commit && !all.contains { $0.version == word }
         let live = all.last { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit }?.version
         let named = groups.first { $0.wholes.contains(word) || $0.listings.contains { $0.version == word } }
-        guard let group = isBareID ? groups.last : named else { return ([isBareID ? live ?? word : word], []) }
+        guard let group = isBareID ? groups.last : named else { return ([isBareID ? live ?? word : word], [], []) }
         let listings = group.listings.map(\.version)
         // Only its time links a later step to a whole version, which is too little to bring withdrawn weights back.
         let later = group.listings.first { $0.version == word && $0.deletedMilliseconds > group.time }
         if later == nil, let whole = group.wholes.contains(word) ? word : group.wholes.last {
-            return ([whole], group.wholes.filter { $0 != whole } + listings)
+            return ([whole], group.wholes.filter { $0 != whole } + listings, [])
         }
-        return ((live == nil ? files(of: group) : []) + listings, [])
+        let files = files(of: group)
+        return (files + listings, [], files + all.filter { $0.isSingleFile && !$0.isDeleted }.map(\.version))
     }
 
     /// The single files that were there when a deletion began. One that the commit needs may have the label of another

@@ -43,7 +43,7 @@ extension Store {
     ) async throws(HoldfastError) -> ModelDeletion {
         var chosen = try await versions(deletedAs: reference, now: now)
         var looked: Revision?
-        if chosen.contains(where: \.isSingleFile) {
+        if chosen.contains(where: { $0.fetched != nil }) {
             looked = try await revisionForDeletion(in: reference.name)
             chosen = try await versions(deletedAs: reference, now: now)
         }
@@ -54,9 +54,20 @@ extension Store {
             let wholes = Set(rest.filter(\.isFetched).map(\.fetchedCommit))
             leavesFiles = rest.contains { $0.isSingleFile && !wholes.contains($0.fetchedCommit) }
         }
-        var deletion = try await delete(chosen, of: reference.name, now: now, force: force, listingsAsAt: looked)
-        deletion.leavesFiles = leavesFiles
-        return deletion
+        do throws(HoldfastError) {
+            var deletion = try await delete(chosen, of: reference.name, now: now, force: force, listingsAsAt: looked)
+            deletion.leavesFiles = leavesFiles
+            return deletion
+        } catch {
+            // After a part of the deletion, or a fetch, `latest` may name a version that must stay.
+            guard let word = reference.version, let meant = chosen.undoWord, word != meant,
+                !Hex.isDigits(word, count: 40),
+                looked != nil || error.code == .outcomeUnknown
+            else { throw error }
+            var failure = error
+            failure.message += " Name \(reference.name)@\(meant) then, because '\(word)' may mean another version now."
+            throw failure
+        }
     }
 
     /// Deletes a single file of fetched commits, unless a commit that stays has no whole version, and may need it.
@@ -156,6 +167,7 @@ extension Store {
     @discardableResult
     public func undeleteModel(_ reference: ModelReference) async throws(HoldfastError) -> [String] {
         var versions = reference.version.map { [$0] } ?? []
+        var (parts, shared) = ([String](), [String]())
         if versions.isEmpty {
             // A tag of a Hub client may have had several versions. Only the one that it meant last comes back.
             let all = try await storedVersions(of: reference.name)
@@ -164,6 +176,7 @@ extension Store {
             }
             let meant = Set(meanings.values.map(\.version))
             versions = all.filter { $0.isDeleted && meant.contains($0.version) }.map(\.version)
+            shared = all.filter(\.isSingleFile).map(\.version)
         }
         guard !versions.isEmpty else {
             throw HoldfastError(
@@ -171,12 +184,13 @@ extension Store {
                 "No version of \(reference.name) can be undeleted. List those that can with: holdfast model list --deleted"
             )
         }
-        var parts: [String] = []
         if let word = reference.version, let commit = CommitDeletions.commit(in: word) {
-            (versions, parts) = CommitDeletions(of: commit, among: try await storedVersions(of: reference.name))
+            (versions, parts, shared) = CommitDeletions(of: commit, among: try await storedVersions(of: reference.name))
                 .undone(by: word)
         }
         _ = try await change(versions + parts, of: reference.name, to: .undeleted)
+        // Until the listings were back, the deletion of another commit could take these files.
+        _ = try await change(shared, of: reference.name, to: .undeleted)
         return versions
     }
 
@@ -246,7 +260,7 @@ extension Store {
     /// The two conditions exclude each other, and need feature version 5.
     ///
     /// - Parameters:
-    ///   - listingsAsAt: single files go only if no listing has changed after this revision.
+    ///   - listingsAsAt: each step needs `Deletion.Condition.listingsAsAt` with this revision.
     ///   - ifLatest: what `main` and `latest` name goes only if `latest` is still this version.
     package func delete(
         _ models: [ModelVersion], of name: String, now: Bool, force: Bool, listingsAsAt: Revision? = nil,
@@ -260,17 +274,22 @@ extension Store {
         let versions = models.map(\.version)
         let cost = try await cost(of: name, versions, isNow: now)
         // What `main` and `latest` name goes after the other versions, so that they never name one of those meanwhile.
-        let latest = models.latest?.version
-        let heads = Set(models.filter { $0.aliases.contains(Resolver.main) || $0.version == latest }.map(\.version))
+        // They go in one step with their listings, so a deletion that was refused can be repeated by the same name.
+        let (latest, isOneCommit) = (models.latest?.version, models.undoWord != nil)
+        let heads = Set(
+            models.filter { $0.aliases.contains(Resolver.main) || $0.version == latest || isOneCommit && $0.isFetched }
+                .map(\.version))
         let listings: [String] = models.filter { $0.fetched?.revision != nil }.map(\.version)
         let late = heads.union(listings)
+        let (last, most) = (versions.filter(heads.contains) + listings, Limits.deletionVersionsMax)
         let steps: [[String]] =
-            versions.count > Limits.deletionVersionsMax
-            ? [versions.filter { !late.contains($0) }, versions.filter(heads.contains), listings] : [versions]
+            versions.count > most
+            ? [versions.filter { !late.contains($0) }, Array(last.prefix(most)), Array(last.dropFirst(most))]
+            : [versions]
         var changed: [ModelVersion] = []
         for (index, step) in steps.enumerated() {
             var condition: Deletion.Condition?
-            if let listingsAsAt, index == 0 { condition = .listingsAsAt(listingsAsAt) }
+            if let listingsAsAt { condition = .listingsAsAt(listingsAsAt) }
             if let ifLatest, steps.count == 1 || index == 1 { condition = .latest(ifLatest) }
             changed += try await change(step, of: name, to: now ? .freed : .deleted, force: force, if: condition)
         }

@@ -33,6 +33,8 @@ public struct PushOptions: Sendable {
     package var isRetired = false
     /// With `ifLatest`: the version keeps a name that it had elsewhere, so the checks of a new Hub commit do not apply.
     package var isCopy = false
+    /// For a push of streams: as `Publication.needsListing`.
+    package var needsListing = false
 
     /// Options for one push.
     public init(

@@ -34,7 +34,8 @@ extension Store {
         }
         var baseWarnings: [PushWarning] = []
         let plane = RoutedUploads(
-            store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired)
+            store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired,
+            needsListing: options.needsListing)
         var result = try await Pusher.push(
             plan, as: name, version: options.version, rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
             plane: plane, base: { await base(options.base, of: name, warnings: &baseWarnings) }, progress: progress,
