@@ -8,7 +8,7 @@ from harness.doors import node_door
 from harness.fake_hub import FakeHub
 from harness.links import Link
 
-from .names import imports
+from .names import imports, load
 
 
 class Interrupted(Link):
@@ -100,3 +100,19 @@ def test_a_refused_deletion_of_many_files_leaves_latest_where_it_was(world):
             expect("'latest' may mean another version" in deletion.text, deletion.text)
             site(*deletion.words[1:])
         same(site.pull(name), {"0": b"A"}, f"the latest version of {name} has")
+
+
+def test_an_undelete_restores_the_files_that_a_refused_deletion_took(world):
+    files = {str(number): b"B" * (number + 1) for number in range(35)}
+
+    def prepare(site, hub, name):
+        hub.branches[name, "dev"] = commit = hub.commit(name, files | {"x": b"never read"})
+        imports(site, hub, name, "--exclude", "x")
+        return ["delete", f"{name}@{commit}"], ["import", f"hf://{name}@dev", "--upstream", hub.url, "--include", "0"]
+
+    for site, name, deletion in overlaps(world, prepare, 2):
+        expect(not deletion.status or "A part may be deleted" in deletion.text, deletion.text)
+        if deletion.status:
+            site(*deletion.words[1:])
+        site("model", "undelete", deletion.words[-1])
+        same(load(node_door(site), name, "main", list(files)), files, f"the undeleted commit of {name} has")

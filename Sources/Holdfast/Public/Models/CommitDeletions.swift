@@ -16,8 +16,6 @@ struct CommitDeletions {
 
     private let commit: String
     private let all: [ModelVersion]
-    /// The times of the steps that took as many versions as a step can.
-    private let fullSteps: Set<UInt64>
     /// The earliest stands first.
     private var groups: [Group] = []
 
@@ -25,7 +23,6 @@ struct CommitDeletions {
     init(of commit: String, among all: [ModelVersion]) {
         (self.commit, self.all) = (commit, all)
         let sizes = Dictionary(all.lazy.map { ($0.deletedMilliseconds, 1) }, uniquingKeysWith: +)
-        fullSteps = Set(sizes.filter { $0.value >= Limits.deletionVersionsMax }.keys)
         let own = all.filter {
             $0.isDeleted && $0.fetchedCommit == commit && ($0.isFetched || $0.fetched?.revision != nil)
         }
@@ -40,7 +37,7 @@ struct CommitDeletions {
             } else {
                 groups.append(Group(time: time, wholes: wholes, listings: listings))
             }
-            goesOn = listings.isEmpty || fullSteps.contains(time)
+            goesOn = listings.isEmpty || sizes[time, default: 0] >= Limits.deletionVersionsMax
         }
     }
 
@@ -77,19 +74,13 @@ struct CommitDeletions {
         return (files + listings, [], files + all.filter { $0.isSingleFile && !$0.isDeleted }.map(\.version))
     }
 
-    /// The single files that were there when a deletion began. One that the commit needs may have the label of another
-    /// commit, and may have gone with a later deletion.
+    /// The deleted single files that the model had at some time while it had these listings. One that the commit needs may
+    /// have the label of another commit, and may have gone with a failed attempt or with a later deletion.
     private func files(of group: Group) -> [String] {
         let listed: UInt64 = group.listings.map(\.publishedMilliseconds).min() ?? 0
         let ended: UInt64 = group.listings.map(\.deletedMilliseconds).max() ?? 0
-        let files = all.filter(\.isSingleFile)
-        let isOneStep = files.contains { $0.deletedMilliseconds == group.time }
-        let begun: UInt64 = isOneStep ? group.time : group.time &- Self.spanMilliseconds
-        // A full step may be from an attempt that failed long before.
-        let wanted = files.filter { file in
-            let time = file.deletedMilliseconds
-            guard file.isDeleted else { return true }
-            return file.publishedMilliseconds <= ended && time >= listed && (time >= begun || fullSteps.contains(time))
+        let wanted = all.filter {
+            $0.isSingleFile && (!$0.isDeleted || $0.publishedMilliseconds <= ended && $0.deletedMilliseconds >= listed)
         }
         // A file that was fetched again has a number behind a dot. One copy is enough.
         return Dictionary(grouping: wanted) { $0.version.prefix { $0 != "." } }.values

@@ -59,13 +59,17 @@ extension Store {
             deletion.leavesFiles = leavesFiles
             return deletion
         } catch {
-            // After a part of the deletion, or a fetch, `latest` may name a version that must stay.
-            guard let word = reference.version, let meant = chosen.undoWord, word != meant,
-                !Hex.isDigits(word, count: 40),
-                looked != nil || error.code == .outcomeUnknown
-            else { throw error }
+            let isProtected = !force && chosen.contains { !$0.aliases.isEmpty }
+            guard !isProtected, error.code != .permissionDenied else { throw error }
             var failure = error
-            failure.message += " Name \(reference.name)@\(meant) then, because '\(word)' may mean another version now."
+            // After a part of the deletion, or a fetch, `latest` may name a version that must stay.
+            if let word = reference.version, let meant = chosen.undoWord, word != meant, !Hex.isDigits(word, count: 40),
+                looked != nil || error.code == .outcomeUnknown
+            {
+                failure.message +=
+                    " Name \(reference.name)@\(meant) then, because '\(word)' may mean another version now."
+            }
+            if chosen.count > Limits.deletionVersionsMax { failure.message += " A part may be deleted already." }
             throw failure
         }
     }
