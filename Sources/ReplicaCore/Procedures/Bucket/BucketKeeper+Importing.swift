@@ -77,7 +77,10 @@ extension BucketKeeper {
             for each in wanted {
                 do throws(Refusal) {
                     let newer = present.lazy.filter { $0.record.time > each.version.record.time }.compactMap(\.fetched)
-                    var changed = each.version.fetched?.labels(leaving: left, joining: Array(newer)) ?? [:]
+                    // A commit that arrives with a listing was fetched again, so its deleted listings do not count.
+                    let again = (each.version.fetched?.commit).flatMap { listed.contains($0) ? $0 : nil }
+                    let counting = left.filter { !($0.isDeleted && $0.version.commit == again) }
+                    var changed = each.version.fetched?.labels(leaving: counting, joining: Array(newer)) ?? [:]
                     if let fetched = each.version.fetched {
                         if fetched.revision != nil { listed.insert(fetched.commit) }
                         // The record of its listing may be lost. Then it may be a stranger's pull request.
