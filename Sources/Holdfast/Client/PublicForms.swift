@@ -154,6 +154,7 @@ extension ModelVersion {
         if version.record.state == .deleted {
             freedAfterMilliseconds =
                 min(version.modTime, .max - Limits.deletedMilliseconds) + Limits.deletedMilliseconds
+            deletedRevision = version.modRevision
         }
         if version.record.isRetired { retiredRevision = version.modRevision }
         message = version.record.notes.message

@@ -65,6 +65,8 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     /// For a retired version, the revision of its last change: the retirement, or a later deletion or undelete.
     /// Release 0.2.0 does not send it.
     package var retiredRevision: Revision?
+    /// The revision of its deletion, while that can be undone. Release 0.2.0 does not send it.
+    package var deletedRevision: Revision?
 
     /// Names exactly this version.
     public var reference: ModelReference { ModelReference(name: name, version: version) }

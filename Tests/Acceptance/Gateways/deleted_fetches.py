@@ -110,9 +110,9 @@ def test_an_undelete_restores_the_files_that_a_refused_deletion_took(world):
         imports(site, hub, name, "--exclude", "x")
         return ["delete", f"{name}@{commit}"], ["import", f"hf://{name}@dev", "--upstream", hub.url, "--include", "0"]
 
-    for site, name, deletion in overlaps(world, prepare, 2):
+    for run, (site, name, deletion) in enumerate(overlaps(world, prepare, 2)):
         expect(not deletion.status or "A part may be deleted" in deletion.text, deletion.text)
-        if deletion.status:
+        if deletion.status and run == 0:
             site(*deletion.words[1:])
         site("model", "undelete", deletion.words[-1])
         same(load(node_door(site), name, "main", list(files)), files, f"the undeleted commit of {name} has")

@@ -1,11 +1,14 @@
 """A commit that was deleted and fetched again comes back from a recovery without its deleted copies."""
 
+import struct
+
 import pytest
 
 from harness.checks import same
 from harness.doors import node_door
 from harness.fake_hub import FakeHub
 from harness.homes import QUICK, Home, stored
+from harness.libraries import INTERPOSER, compiled
 from harness.sites import Site
 
 from .names import NAME, gateway, imports, load, model
@@ -231,3 +234,31 @@ def test_an_undeleted_branch_does_not_take_main_from_a_fetch_that_stays_deleted(
     site("model", "delete", f"{NAME}@latest")
     site("model", "undelete", undo, says="stays deleted")
     same([site.pull(NAME), load(node_door(site), NAME)], [good, good], "latest and main have")
+
+
+@pytest.mark.parametrize("recover", [bucket_import, replay])
+def test_a_recovery_puts_no_commit_on_main_that_was_deleted_there_and_fetched_for_a_branch(world, recover):
+    hub, files = FakeHub(world), model("withdrawn")
+    hub.branches[NAME, "dev"] = commit = hub.commit(NAME, files)
+
+    def fetch(site):
+        imports(site, hub, NAME)
+        site("model", "delete", f"{NAME}@{commit}")
+        imports(site, hub, f"{NAME}@dev")
+
+    door = node_door(recover(world, fetch))
+    same(load(door, NAME, "dev"), files, "the branch has")
+    door.get(f"/{NAME}/resolve/main/weights.bin", status=404)
+
+
+def test_an_undo_restores_the_files_of_a_partial_commit_after_the_clock_went_back(world):
+    hub, clock = FakeHub(world), world.work / "clock"
+    clock.write_bytes(struct.pack("<qq", 30 * 10**9, 0))
+    site = world.site(
+        environment={"LD_PRELOAD": str(compiled(INTERPOSER, world.work)), "HOLDFAST_INTERPOSER": str(world.work)})
+    commit = hub.commit(NAME, {"w": b"W", "x": b"never read"})
+    imports(site, hub, NAME, "--exclude", "x")
+    with open(clock, "r+b") as opened:
+        opened.write(bytes(16))
+    site("model", "undelete", undo_of(site, f"{NAME}@{commit}"))
+    same(node_door(site).get(f"/{NAME}/resolve/main/w").body, b"W", "the undeleted file has")

@@ -2,17 +2,14 @@ internal import Primitives
 internal import ReplicaCore
 
 /// The deletions of one fetched commit that can still be undone. A read may fetch a deleted commit again, whole or in
-/// part, so there can be several. This is a pure value.
+/// part, so there can be several. This is a pure value. It goes by revisions, because clocks jump.
 struct CommitDeletions {
     /// One deletion.
     private struct Group {
-        var time: UInt64
+        var order: UInt64
         var wholes: [String]
         var listings: [ModelVersion]
     }
-
-    /// A deletion of many versions takes several steps within this time, and the listings go last.
-    private static let spanMilliseconds: UInt64 = 60_000
 
     private let commit: String
     private let all: [ModelVersion]
@@ -22,22 +19,23 @@ struct CommitDeletions {
     /// - Parameter all: the versions of the model that are not freed.
     init(of commit: String, among all: [ModelVersion]) {
         (self.commit, self.all) = (commit, all)
-        let sizes = Dictionary(all.lazy.map { ($0.deletedMilliseconds, 1) }, uniquingKeysWith: +)
+        let sizes = Dictionary(all.lazy.map { ($0.deletedAt, 1) }, uniquingKeysWith: +)
         let own = all.filter {
             $0.isDeleted && $0.fetchedCommit == commit && ($0.isFetched || $0.fetched?.revision != nil)
         }
-        let steps: [UInt64: [ModelVersion]] = Dictionary(grouping: own, by: \.deletedMilliseconds)
+        let steps: [UInt64: [ModelVersion]] = Dictionary(grouping: own, by: \.deletedAt)
         var goesOn = false
-        for (time, step) in steps.sorted(by: { $0.key < $1.key }) {
+        for (order, step) in steps.sorted(by: { $0.key < $1.key }) {
             let (wholes, listings) = (step.filter(\.isFetched).map(\.version), step.filter(\.isPartial))
-            if goesOn, wholes.isEmpty, let last = groups.last, time - last.time < Self.spanMilliseconds,
-                listings.allSatisfy({ $0.publishedMilliseconds <= last.time })
+            // A deletion of many versions takes several steps, and the listings go last.
+            if goesOn, wholes.isEmpty, let last = groups.last,
+                listings.allSatisfy({ $0.deletedRevision != nil && $0.revision <= last.order })
             {
                 groups[groups.count - 1].listings += listings
             } else {
-                groups.append(Group(time: time, wholes: wholes, listings: listings))
+                groups.append(Group(order: order, wholes: wholes, listings: listings))
             }
-            goesOn = listings.isEmpty || sizes[time, default: 0] >= Limits.deletionVersionsMax
+            goesOn = listings.isEmpty || sizes[order, default: 0] >= Limits.deletionVersionsMax
         }
     }
 
@@ -63,24 +61,31 @@ struct CommitDeletions {
         let isBareID = word == commit && !all.contains { $0.version == word }
         let live = all.last { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit }?.version
         let named = groups.first { $0.wholes.contains(word) || $0.listings.contains { $0.version == word } }
-        guard let group = isBareID ? groups.last : named else { return ([isBareID ? live ?? word : word], [], []) }
+        guard let group = isBareID ? groups.last : named else {
+            let standing = all.filter { !$0.isDeleted && $0.fetchedCommit == commit && $0.fetched?.revision != nil }
+            guard live == nil, standing.contains(where: { isBareID || $0.version == word }) else {
+                return ([isBareID ? live ?? word : word], [], [])
+            }
+            // A deletion that has failed halfway has taken only files.
+            return (files(of: standing) + standing.map(\.version), [], [])
+        }
         let listings = group.listings.map(\.version)
-        // Only its time links a later step to a whole version, which is too little to bring withdrawn weights back.
-        let later = group.listings.first { $0.version == word && $0.deletedMilliseconds > group.time }
+        // Only their order links a later step to a whole version, which is too little to bring withdrawn weights back.
+        let later = group.listings.first { $0.version == word && $0.deletedAt > group.order }
         if later == nil, let whole = group.wholes.contains(word) ? word : group.wholes.last {
             return ([whole], group.wholes.filter { $0 != whole } + listings, [])
         }
-        let files = files(of: group)
+        let files = files(of: group.listings)
         return (files + listings, [], files + all.filter { $0.isSingleFile && !$0.isDeleted }.map(\.version))
     }
 
     /// The deleted single files that the model had at some time while it had these listings. One that the commit needs may
     /// have the label of another commit, and may have gone with a failed attempt or with a later deletion.
-    private func files(of group: Group) -> [String] {
-        let listed: UInt64 = group.listings.map(\.publishedMilliseconds).min() ?? 0
-        let ended: UInt64 = group.listings.map(\.deletedMilliseconds).max() ?? 0
+    private func files(of listings: [ModelVersion]) -> [String] {
+        let listed: UInt64 = listings.map(\.revision).min() ?? 0
+        let ended: UInt64 = listings.map(\.deletedAt).max() ?? 0
         let wanted = all.filter {
-            $0.isSingleFile && (!$0.isDeleted || $0.publishedMilliseconds <= ended && $0.deletedMilliseconds >= listed)
+            $0.isSingleFile && (!$0.isDeleted || $0.revision <= ended && $0.deletedAt >= listed)
         }
         // A file that was fetched again has a number behind a dot. One copy is enough.
         return Dictionary(grouping: wanted) { $0.version.prefix { $0 != "." } }.values
@@ -89,6 +94,7 @@ struct CommitDeletions {
 }
 
 extension ModelVersion {
-    /// When it was deleted; 0 if it is live. All versions of one step of a deletion have the same time.
-    fileprivate var deletedMilliseconds: UInt64 { freedAfterMilliseconds.map { $0 &- Limits.deletedMilliseconds } ?? 0 }
+    /// Orders the steps of deletions; a live version comes last. A node of release 0.2.0 tells only a time. That is above
+    /// all revisions, so an undelete there restores too many files rather than too few.
+    fileprivate var deletedAt: UInt64 { deletedRevision ?? freedAfterMilliseconds ?? .max }
 }
