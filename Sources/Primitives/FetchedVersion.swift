@@ -31,6 +31,8 @@ package struct FetchedVersion: Sendable {
     /// For a commit of `main` that has left its listings behind: higher if `main` has named it later. It begins with
     /// the newest date that `main` had reached, so it sorts among dates, and a rollback outranks what it took back.
     package var rankOnMain: String?
+    /// Whether a recovery has written its branch into its labels.
+    private let isPlaced: Bool
 
     /// Nil for a version that was pushed.
     package init?(name: String, version: String, labels: [String: String]) {
@@ -41,6 +43,7 @@ package struct FetchedVersion: Sendable {
         date = labels[Self.dateLabel] ?? ""
         revision = version.hasPrefix(Self.listingPrefix) ? Resolver.spelling(of: labels[Self.revisionLabel] ?? "") : nil
         rankOnMain = labels[Self.rankOnMainLabel]
+        isPlaced = labels[Self.rankOnMainLabel] != nil || labels[Resolver.refLabel] != nil
         upstreamName = labels[Self.upstreamNameLabel]
         sameAs = version.hasPrefix(Self.pointerName) ? labels[Self.sameAsLabel] : nil
     }
@@ -64,8 +67,8 @@ package struct FetchedVersion: Sendable {
         }
         guard !isPartial else { return [:] }
         let listings = left.filter { $0.version.revision != nil }.sorted { $0.order < $1.order }
-        // As in `Resolver.latest`, a deleted listing does not count for a commit that was fetched again.
-        let isListed = listings.contains { !$0.isDeleted && $0.version.commit == commit }
+        // As in `Resolver.latest`, a deleted listing does not count for a commit that was fetched again or recovered.
+        let isListed = isPlaced || listings.contains { !$0.isDeleted && $0.version.commit == commit }
         let onMain = listings.filter {
             $0.version.revision == Resolver.main && !(isListed && $0.isDeleted && $0.version.commit == commit)
         }

@@ -262,3 +262,25 @@ def test_an_undo_restores_the_files_of_a_partial_commit_after_the_clock_went_bac
         opened.write(bytes(16))
     site("model", "undelete", undo_of(site, f"{NAME}@{commit}"))
     same(node_door(site).get(f"/{NAME}/resolve/main/w").body, b"W", "the undeleted file has")
+
+
+def test_a_second_recovery_takes_no_branch_from_a_deleted_fetch(world):
+    hub, fresh, good = FakeHub(world), world.site(settings=QUICK), model("good")
+    hub.commit(NAME, good)
+    bad = hub.commit(NAME, model("bad"), branch="dev")
+    first, site, place = world.site(), world.site(settings=QUICK), world.folder()
+    imports(first, hub, f"{NAME}@dev")
+    first.adopt(place)
+    first.back_up()
+    imports(site, hub, NAME)
+    site("backup", "extract", "--model", f"{NAME}@{bad}", *place.options)
+    undo = undo_of(site, f"{NAME}@{bad}")
+    hub.branches[NAME, "main"] = bad
+    imports(site, hub, NAME, "--include", "config.json")
+    site("model", "delete", f"{NAME}@{bad}")
+    site("model", "undelete", undo)
+    home = Home(site)
+    stored(site)
+    site("bucket", "check")
+    fresh("bucket", "import", home.url, f"{NAME}@{bad}", "--key", home.key)
+    node_door(fresh).get(f"/{NAME}/resolve/main/weights.bin", status=404)
