@@ -3,6 +3,8 @@ or one of them fails."""
 
 import contextlib
 
+import pytest
+
 from harness.checks import expect, same
 from harness.doors import node_door
 from harness.fake_hub import FakeHub
@@ -102,11 +104,15 @@ def test_a_refused_deletion_of_many_files_leaves_latest_where_it_was(world):
         same(site.pull(name), {"0": b"A"}, f"the latest version of {name} has")
 
 
-def test_an_undelete_restores_the_files_that_a_refused_deletion_took(world):
+@pytest.mark.parametrize("before", ["nothing", "deletion"])
+def test_an_undelete_restores_the_files_that_a_refused_deletion_took(world, before):
     files = {str(number): b"B" * (number + 1) for number in range(35)}
 
     def prepare(site, hub, name):
         hub.branches[name, "dev"] = commit = hub.commit(name, files | {"x": b"never read"})
+        if before == "deletion":
+            imports(site, hub, name, "--include", "0")
+            site("model", "delete", f"{name}@{commit}")
         imports(site, hub, name, "--exclude", "x")
         return ["delete", f"{name}@{commit}"], ["import", f"hf://{name}@dev", "--upstream", hub.url, "--include", "0"]
 

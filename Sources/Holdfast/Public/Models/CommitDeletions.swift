@@ -61,8 +61,8 @@ struct CommitDeletions {
         let isBareID = word == commit && !all.contains { $0.version == word }
         let live = all.last { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit }?.version
         let named = groups.first { $0.wholes.contains(word) || $0.listings.contains { $0.version == word } }
+        let standing = all.filter { !$0.isDeleted && $0.fetchedCommit == commit && $0.fetched?.revision != nil }
         guard let group = isBareID ? groups.last : named else {
-            let standing = all.filter { !$0.isDeleted && $0.fetchedCommit == commit && $0.fetched?.revision != nil }
             guard live == nil, standing.contains(where: { isBareID || $0.version == word }) else {
                 return ([isBareID ? live ?? word : word], [], [])
             }
@@ -75,7 +75,8 @@ struct CommitDeletions {
         if later == nil, let whole = group.wholes.contains(word) ? word : group.wholes.last {
             return ([whole], group.wholes.filter { $0 != whole } + listings, [])
         }
-        let files = files(of: group.listings)
+        // A later deletion may have failed halfway too.
+        let files = files(of: group.listings + (live == nil ? standing : []))
         return (files + listings, [], files + all.filter { $0.isSingleFile && !$0.isDeleted }.map(\.version))
     }
 
