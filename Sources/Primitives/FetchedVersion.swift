@@ -67,7 +67,7 @@ package struct FetchedVersion: Sendable {
         }
         guard !isPartial else { return [:] }
         let listings = left.filter { $0.version.revision != nil }.sorted { $0.order < $1.order }
-        // As in `Resolver.latest`, a deleted listing does not count for a commit that was fetched again or recovered.
+        // Ignore deleted listings if the commit has a live one, or if its labels name its branch.
         let isListed = isPlaced || listings.contains { !$0.isDeleted && $0.version.commit == commit }
         let onMain = listings.filter {
             $0.version.revision == Resolver.main && !(isListed && $0.isDeleted && $0.version.commit == commit)

@@ -57,7 +57,7 @@ struct DivergedModel {
     /// What this run has done, and what it has written to for that.
     private(set) var done: Set<Step> = []
     private var written = Items()
-    /// How many reads found that somebody else had pushed to `main`, moved its alias, or changed a version.
+    /// Counts the reads that found a concurrent change to `main` or to a version.
     private(set) var surprises = 0
 
     /// - Parameters:

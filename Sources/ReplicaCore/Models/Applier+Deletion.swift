@@ -72,7 +72,7 @@ extension Applier {
             return try (latest(of: name, &group)?.version ?? "") == expected ? nil : .latestHasChanged(name)
         case .listingsAsAt(let revision):
             let listings = KeySelector.prefix(ModelName.key(name, FetchedVersion.listingPrefix))
-            // The keys that begin with a hex digit. "0" alone would be a whole number, which has another key.
+            // This range covers all commit IDs. It starts at "0-", because `key` encodes "0" as a number.
             let commits = KeySelector.range(from: ModelName.key(name, "0-"), below: ModelName.key(name, "g"))
             var changed = try versions(listings, changedAfter: revision, &group)
             changed += try versions(commits, changedAfter: revision, &group).filter {

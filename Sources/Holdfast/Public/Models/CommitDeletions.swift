@@ -27,7 +27,7 @@ struct CommitDeletions {
         var goesOn = false
         for (order, step) in steps.sorted(by: { $0.key < $1.key }) {
             let (wholes, listings) = (step.filter(\.isFetched).map(\.version), step.filter(\.isPartial))
-            // A deletion of many versions takes several steps, and the listings go last.
+            // A large deletion ends with its listings, so this step may continue the previous one.
             if goesOn, wholes.isEmpty, let last = groups.last,
                 listings.allSatisfy({ $0.deletedRevision != nil && $0.revision <= last.order })
             {
@@ -55,8 +55,8 @@ struct CommitDeletions {
             || !live.contains(where: \.isFetched) && live.contains { $0.fetched?.revision != nil }
     }
 
-    /// The versions that an undelete of this word reports, those that come back with them, and all single files
-    /// that must be live afterwards.
+    /// Plans an undelete. It restores `versions` and `parts`, and reports only `versions`.
+    /// `shared` lists the single files that must be live afterwards.
     func undone(by word: String) -> (versions: [String], parts: [String], shared: [String]) {
         let isBareID = word == commit && !all.contains { $0.version == word }
         let live = all.last { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == commit }?.version
@@ -66,7 +66,7 @@ struct CommitDeletions {
             guard live == nil, standing.contains(where: { isBareID || $0.version == word }) else {
                 return ([isBareID ? live ?? word : word], [], [])
             }
-            // A deletion that has failed halfway has taken only files.
+            // A failed deletion may have deleted the files and left the listings.
             return (files(of: standing) + standing.map(\.version), [], [])
         }
         let listings = group.listings.map(\.version)
@@ -88,14 +88,14 @@ struct CommitDeletions {
         let wanted = all.filter {
             $0.isSingleFile && (!$0.isDeleted || $0.revision <= ended && $0.deletedAt >= listed)
         }
-        // A file that was fetched again has a number behind a dot. One copy is enough.
+        // Copies of a file are named `NAME`, `NAME.2` and so on. Restore the newest, unless one is live.
         return Dictionary(grouping: wanted) { $0.version.prefix { $0 != "." } }.values
             .filter { $0.allSatisfy(\.isDeleted) }.compactMap { $0.max { $0.revision < $1.revision }?.version }.sorted()
     }
 }
 
 extension ModelVersion {
-    /// Orders the steps of deletions; a live version comes last. A node of release 0.2.0 tells only a time. That is above
-    /// all revisions, so an undelete there restores too many files rather than too few.
+    /// The revision of its deletion, or `.max` if it is live. Release 0.2.0 sends only a timestamp, which is larger
+    /// than any revision. An undelete may then restore extra files.
     fileprivate var deletedAt: UInt64 { deletedRevision ?? freedAfterMilliseconds ?? .max }
 }

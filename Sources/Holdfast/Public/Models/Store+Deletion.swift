@@ -163,7 +163,7 @@ extension Store {
 
     /// Brings a deleted version back, or all of them if the reference names none. Deleted aliases do not come back,
     /// and of a Hub tag's versions, only the last one that was not freed does. A fetched commit brings its listings.
-    /// If a commit was deleted several times, one call undoes one deletion: that of the named version, or else the last.
+    /// Each call undoes one deletion of a commit. If no version has the given name, it undoes the most recent one.
     ///
     /// - Returns: the versions. A version that is named and was not deleted counts too.
     /// - Throws: `notFound` if there is nothing to bring back, or the bytes were freed. `alreadyExists` if
@@ -193,7 +193,7 @@ extension Store {
                 .undone(by: word)
         }
         _ = try await change(versions + parts, of: reference.name, to: .undeleted)
-        // Until the listings were back, the deletion of another commit could take these files.
+        // A concurrent deletion of another commit may have deleted these shared files, so restore them again.
         _ = try await change(shared, of: reference.name, to: .undeleted)
         return versions
     }
