@@ -82,7 +82,7 @@ struct ModelUndelete: AsyncParsableCommand {
         for word in left {
             let rest = ["\(reference.name)@\(word)"] + GlobalOptions.placeWords(in: CommandLine.arguments)
             StandardError.text(
-                "WARNING: Another part of this commit stays deleted, so a branch may not be back. To undelete it: "
+                "WARNING: Another fetch of this commit stays deleted, with its branches. To undelete it too: "
                     + "holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")
         }
         guard let lost, !lost.isEmpty else { return }

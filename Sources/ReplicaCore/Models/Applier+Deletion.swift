@@ -84,7 +84,7 @@ extension Applier {
             }
             return Refusal(
                 .preconditionFailed,
-                "Somebody has fetched or changed a commit of \(name) meanwhile. Try again."
+                "A commit of \(name) was fetched or changed during the deletion. Try again."
             )
         }
     }

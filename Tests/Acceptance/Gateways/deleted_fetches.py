@@ -67,7 +67,7 @@ def erasure_and_fetch(site, hub, name):
 def test_a_deletion_misses_no_commit_that_became_whole_meanwhile(world):
     for site, name, deletion in overlaps(world, erasure_and_fetch):
         if deletion.status:
-            expect("Somebody has fetched" in deletion.text, deletion.text)
+            expect("during the deletion" in deletion.text, deletion.text)
             site(*deletion.words[1:])
         same(site.pull(name)["w"], b"A", f"the latest version of {name} has")
 

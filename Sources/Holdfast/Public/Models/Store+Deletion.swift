@@ -229,8 +229,7 @@ extension Store {
             if let copy = live.first(where: \.isFetched), all.contains(where: { $0.version == version && $0.isDeleted })
             {
                 throw HoldfastError(
-                    .notFound,
-                    "\(reference) is deleted, and was fetched again. Use: holdfast model retire \(copy.reference)")
+                    .notFound, "\(reference) is deleted, and was fetched again. Retire \(copy.reference) instead.")
             }
         }
         _ = try await router.command(.deletion(Deletion(retiring: [version], of: reference.name)), deadline: deadline)
