@@ -54,7 +54,7 @@ package struct FetchedVersion: Sendable {
     /// The labels that change when it comes back from a backup, a bucket or an orphan, so that no branch moves by that.
     ///
     /// - Parameters:
-    ///   - left: the listings of its model that do not come with it.
+    ///   - left: the whole commits of its model, and the listings that do not come with it.
     ///   - newer: the listings of its model where it arrives that were published after it, the last one last.
     package func labels(leaving left: [Source], joining newer: [FetchedVersion])
         -> [String: String]
@@ -75,7 +75,11 @@ package struct FetchedVersion: Sendable {
         var labels: [String: String] = [:]
         labels[Self.upstreamNameLabel] = listings.compactMap(\.version.upstreamName).last
         if let last = onMain.lastIndex(where: { $0.version.commit == commit }) {
-            let (reached, number) = (onMain[...last].map(\.version.date).max() ?? date, String(onMain[last].order))
+            // A listing outranks the commits that an earlier recovery has ranked, so the new rank must do so too.
+            let earlier: [[Substring]] = left.compactMap { $0.version.rankOnMain?.split(separator: " ") }
+            let dates: [String] = onMain[...last].map(\.version.date) + earlier.map { $0.dropLast().joined() }
+            let base: UInt64 = earlier.compactMap { UInt64($0.last ?? "") }.max() ?? 0
+            let (reached, number) = (dates.max() ?? date, String(base + min(onMain[last].order, .max - base)))
             labels[Self.rankOnMainLabel] = "\(reached) \(String(repeating: "0", count: 20 - number.count))\(number)"
         } else {
             labels[Resolver.refLabel] =

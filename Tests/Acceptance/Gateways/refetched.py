@@ -284,3 +284,25 @@ def test_a_second_recovery_takes_no_branch_from_a_deleted_fetch(world):
     site("bucket", "check")
     fresh("bucket", "import", home.url, f"{NAME}@{bad}", "--key", home.key)
     node_door(fresh).get(f"/{NAME}/resolve/main/weights.bin", status=404)
+
+
+@pytest.mark.parametrize("way", ["extract", "import"])
+def test_a_second_recovery_keeps_a_rollback_of_the_upstream(world, way):
+    hub, fresh, good = FakeHub(world), world.site(settings=QUICK), model("good")
+    commits = [hub.commit(NAME, good), hub.commit(NAME, model("bad"))]
+    site = extract(world, lambda first: imports(first, hub, NAME))
+    hub.branches[NAME, "main"] = commits[0]
+    imports(site, hub, NAME)
+    names = [f"{NAME}@{commit}" for commit in commits]
+    if way == "extract":
+        place = world.folder()
+        site.adopt(place)
+        site.back_up()
+        for name in names:
+            fresh("backup", "extract", "--model", name, *place.options)
+    else:
+        home = Home(site)
+        stored(site)
+        site("bucket", "check")
+        fresh("bucket", "import", home.url, *names, "--key", home.key)
+    same(fresh.pull(NAME), good, "the latest version has")

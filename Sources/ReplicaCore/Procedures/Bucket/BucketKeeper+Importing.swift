@@ -72,6 +72,7 @@ extension BucketKeeper {
             }
             outcome.deleted += found.filter { !isWanted($0) }.map(\.version.fullName)
             var (left, present) = try await listings(of: name, among: fetched[name] ?? [], without: labels, record)
+            left += wanted.compactMap(Self.source).filter { $0.version.rankOnMain != nil }
             var listed: Set<String> = []
             let withdrawn = deletions.withdrawn(among: wanted.map(\.version))
             for each in wanted {
