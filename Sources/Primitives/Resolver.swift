@@ -260,18 +260,28 @@ package enum Resolver {
         fileprivate func bytes(lackingIn other: Holding) -> UInt64 {
             kept.reduce(0) { $0 + (other.kept[$1.key] == nil ? $1.value : 0) }
         }
+
+        fileprivate func hasWeights(lackingIn other: Holding) -> Bool {
+            let endings = [".safetensors", ".gguf", ".bin", ".pt", ".pth", ".ckpt", ".onnx", ".h5", ".msgpack", ".npz"]
+            return kept.contains { path, bytes in
+                other.kept[path] == nil && (bytes > 64 << 20 || endings.contains(where: path.lowercased().hasSuffix))
+            }
+        }
     }
 
     /// The index of the commit to serve when nothing can be fetched, among commits that are sorted newest first.
     ///
     /// A commit replaces an older one once it has the files that the older one had. If each has files that the other
-    /// lacks, the bytes decide, because they tell the weights from the rest. A whole commit has all its bytes to lose.
+    /// lacks, the bytes decide, because they tell the weights from the rest. A whole commit has all its bytes to lose,
+    /// and never gives way to a partial one that lacks one of its weights.
     package static func servable(among commits: [Holding]) -> Int? {
         guard let oldest = commits.indices.last else { return nil }
         return commits.indices.reversed().reduce(oldest) { chosen, next in
             let (old, new) = (commits[chosen], commits[next])
             let gain = new.bytes(lackingIn: old)
-            let isBetter = old.isWhole ? gain > old.kept.values.reduce(0, +) : gain >= old.bytes(lackingIn: new)
+            let total: UInt64 = old.kept.values.reduce(0, +)
+            let isBetter =
+                old.isWhole ? gain > total && !old.hasWeights(lackingIn: new) : gain >= old.bytes(lackingIn: new)
             return new.isWhole || isBetter ? next : chosen
         }
     }

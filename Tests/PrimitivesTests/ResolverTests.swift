@@ -216,5 +216,8 @@ import Testing
         #expect(servable((model.merging(["added": 50]) { $1 }, false), (model, true)) == 1)
         #expect(servable((model, false), (["README": 9], true)) == 0)
         #expect(servable((["config": 1], true), (model, true)) == 0)
+        #expect(servable((["m.onnx": 5_000], false), (["m.safetensors": 1_000], true)) == 1)
+        #expect(servable((["new": 1 << 30], false), (["m.unknown": 1 << 27], true)) == 1)
+        #expect(servable((["q4.gguf": 4, "q8.gguf": 8], false), (["q4.gguf": 4, "README": 1], true)) == 0)
     }
 }
