@@ -253,36 +253,42 @@ package enum Resolver {
     package struct Holding: Sendable {
         /// The sizes of the files that the cluster has, by their paths.
         package var kept: [String: UInt64]
-        package var isWhole: Bool
+        /// The paths of the commit's other files, without the empty ones.
+        package var unfetched: Set<String>
+        fileprivate var isWhole: Bool { unfetched.isEmpty }
 
-        package init(kept: [String: UInt64], isWhole: Bool) { (self.kept, self.isWhole) = (kept, isWhole) }
+        package init(kept: [String: UInt64], unfetched: Set<String>) { (self.kept, self.unfetched) = (kept, unfetched) }
 
         fileprivate func bytes(lackingIn other: Holding) -> UInt64 {
             kept.reduce(0) { $0 + (other.kept[$1.key] == nil ? $1.value : 0) }
         }
 
-        fileprivate func hasWeights(lackingIn other: Holding) -> Bool {
-            let endings = [".safetensors", ".gguf", ".bin", ".pt", ".pth", ".ckpt", ".onnx", ".h5", ".msgpack", ".npz"]
-            return kept.contains { path, bytes in
-                other.kept[path] == nil && (bytes > 64 << 20 || endings.contains(where: path.lowercased().hasSuffix))
+        /// Whether a program that loads this commit could fail on the other one. No program needs a model's card.
+        fileprivate func losesFiles(to other: Holding) -> Bool {
+            kept.contains { path, bytes in
+                bytes > 0 && other.kept[path] == nil && (isWhole || other.unfetched.contains(path))
+                    && !path.hasSuffix(".md") && path != ".gitattributes"
             }
         }
     }
 
+    /// Two formats of one model differ in size by less than this factor. Its weights and its other files differ by more.
+    private static let weightsFactor: UInt64 = 16
+
     /// The index of the commit to serve when nothing can be fetched, among commits that are sorted newest first.
     ///
     /// A commit replaces an older one once it has the files that the older one had. If each has files that the other
-    /// lacks, the bytes decide, because they tell the weights from the rest. A whole commit has all its bytes to lose,
-    /// and never gives way to a partial one that lacks one of its weights.
+    /// lacks, the bytes decide, because they tell the weights from the rest. A whole commit has all its bytes to lose.
+    /// A file that a program may need is given up only if the older commit is too small to have weights.
     package static func servable(among commits: [Holding]) -> Int? {
         guard let oldest = commits.indices.last else { return nil }
         return commits.indices.reversed().reduce(oldest) { chosen, next in
             let (old, new) = (commits[chosen], commits[next])
             let gain = new.bytes(lackingIn: old)
             let total: UInt64 = old.kept.values.reduce(0, +)
-            let isBetter =
-                old.isWhole ? gain > total && !old.hasWeights(lackingIn: new) : gain >= old.bytes(lackingIn: new)
-            return new.isWhole || isBetter ? next : chosen
+            let isBetter = old.isWhole ? gain > total : gain >= old.bytes(lackingIn: new)
+            let isSafe = !old.losesFiles(to: new) || gain / weightsFactor > total
+            return new.isWhole || isBetter && isSafe ? next : chosen
         }
     }
 }

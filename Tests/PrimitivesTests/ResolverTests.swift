@@ -207,7 +207,7 @@ import Testing
 
     @Test func `without the upstream, a commit is served once it has what the one before had`() {
         func servable(_ commits: ([String: UInt64], isWhole: Bool)...) -> Int? {
-            Resolver.servable(among: commits.map { Resolver.Holding(kept: $0.0, isWhole: $0.isWhole) })
+            Resolver.servable(among: commits.map { Resolver.Holding(kept: $0.0, unfetched: $0.isWhole ? [] : ["x"]) })
         }
         let model: [String: UInt64] = ["config": 1, "weights": 1_000]
         #expect(servable((["config": 1], false), (model, false)) == 1)
@@ -216,8 +216,10 @@ import Testing
         #expect(servable((model.merging(["added": 50]) { $1 }, false), (model, true)) == 1)
         #expect(servable((model, false), (["README": 9], true)) == 0)
         #expect(servable((["config": 1], true), (model, true)) == 0)
-        #expect(servable((["m.onnx": 5_000], false), (["m.safetensors": 1_000], true)) == 1)
-        #expect(servable((["new": 1 << 30], false), (["m.unknown": 1 << 27], true)) == 1)
-        #expect(servable((["q4.gguf": 4, "q8.gguf": 8], false), (["q4.gguf": 4, "README": 1], true)) == 0)
+        #expect(servable((["other format": 5_000], false), (model, true)) == 1)
+        #expect(servable((["renamed": 5_000], false), (model, false)) == 0)
+        #expect(servable((["other format": 5_000], false), (["x": 1_000], false)) == 1)
+        #expect(servable((model, false), (["x": 9], false)) == 0)
+        #expect(servable((["q4": 4, "q8": 8], false), (["q4": 4, "README.md": 1], true)) == 0)
     }
 }

@@ -244,9 +244,10 @@ extension PullThrough {
             }
             let holding: Resolver.Holding = try await offThePool {
                 let held = listed.filter { isWhole || stems.contains(FetchedModel.stem(of: $0)) }
+                let kept: [String: UInt64] = Dictionary(held.map { ($0.path, $0.bytes) }) { $1 }
                 // A commit with a damaged file of tensors never gets a whole version, but Hub clients can load it.
-                let hasAll = held.count { $0.bytes > 0 } == listed.count { $0.bytes > 0 }
-                return Resolver.Holding(kept: Dictionary(held.map { ($0.path, $0.bytes) }) { $1 }, isWhole: hasAll)
+                let unfetched = listed.filter { $0.bytes > 0 && kept[$0.path] == nil }
+                return Resolver.Holding(kept: kept, unfetched: Set(unfetched.map(\.path)))
             }
             if let older = chosen, Resolver.servable(among: [holding, older.holding]) != 0 { continue }
             chosen = (index, holding)

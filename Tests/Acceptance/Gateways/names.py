@@ -386,3 +386,19 @@ def test_creating_a_branch_that_was_fetched_changes_nothing(world):
     expect(b"model import" in refusal.body, f"a branch from a main that has moved gets {refusal.body}")
     hub.tags[NAME, "stable"] = hub.branches[NAME, "dev"]
     door.request("POST", f"/api/models/{NAME}/branch/stable", {}, status=400)
+
+
+def test_a_read_of_another_format_takes_no_model_from_the_nodes(world):
+    hub, site = FakeHub(world), world.site()
+    door, old, new = gateway(site, hub), model("old"), model("new")
+    cases = [(unread, changed) for unread in ({}, {"README.md": b"card"}) for changed in old]
+    for number, (unread, changed) in enumerate(cases):
+        name, files = f"org/m{number}", old | unread
+        hub.commit(name, files)
+        load(door, name, paths=old)
+        for path, size, change in (("m.onnx", 30_000, {}), ("m.gguf", 90_000, {changed: new[changed]})):
+            files = files | change | {path: os.urandom(size)}
+            hub.commit(name, files)
+            load(door, name, paths=[path])
+            imports(site, hub, name, "--include", path)
+            same(load(node_door(site), name, paths=old), old, f"after a read of {path}, {name} has")
