@@ -108,7 +108,7 @@ extension HTTPHeaders {
     }
 
     /// Whether a condition names this ETag; nil if there is no such condition. Some S3 clients leave the quotes out.
-    fileprivate func lists(_ etag: String?, in name: String) -> Bool? {
+    func lists(_ etag: String?, in name: String) -> Bool? {
         let tags = self[canonicalForm: name].map { String($0.trimmingPrefix("W/")) }
         return tags.isEmpty ? nil : tags.contains { $0 == "*" || $0 == etag || "\"\($0)\"" == etag }
     }

@@ -259,7 +259,7 @@ struct HubDoor: Sendable {
         }
         return Refusal(
             .notFound, code: "RepoNotFound",
-            "Holdfast keeps only models. A gateway with --upstream also passes on reads of public data sets.")
+            "Holdfast keeps only models. With --upstream, a gateway passes on the files and history of data sets.")
     }
 }
 

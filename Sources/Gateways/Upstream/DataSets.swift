@@ -14,7 +14,7 @@ struct DataSets: Sendable {
     let catalog: Catalog
 
     private static let reads = ["revision", "tree", "refs", "commits", "auth-check", "resolve"]
-    private static let askedHeaders = ["Range", "If-Range", "If-None-Match", "Content-Type"]
+    private static let askedHeaders = ["Range", "If-None-Match", "Content-Type"]
     private static let answeredHeaders = [
         "X-Repo-Commit", "X-Error-Code", "X-Error-Message", "Content-Range", "Accept-Ranges",
     ]
@@ -74,6 +74,14 @@ struct DataSets: Sendable {
             : route
         let place = upstream.address(query.isEmpty ? target : "\(target)?\(query)")
         var answer = try await upstream.ask(visit.method, at: place, headers: asked, body: body)
+        // The storage has other ETags than the client has seen, and may ignore conditions. So they are judged here.
+        if isFile, [.partialContent, .rangeNotSatisfiable].contains(answer.head.status),
+            visit.headers.first(name: "If-Range").map({ $0 != answer.etag }) == true
+                || visit.headers.lists(answer.etag, in: "If-Match") == false
+        {
+            asked.remove(name: "Range")
+            answer = try await upstream.ask(visit.method, at: place, headers: asked, body: body)
+        }
         // A client would take the file for empty. Only its bytes tell the size.
         let lacksSize = isFile && visit.method == .HEAD && answer.isSuccess && answer.length == nil
         if lacksSize, answer.listedSize == nil || answer.head.status != .ok {
@@ -88,11 +96,8 @@ struct DataSets: Sendable {
             headers.add(name: "X-Error-Code", value: "RepoNotFound")
         }
         headers.add(name: "X-Content-Type-Options", value: "nosniff")
-        if let etag = said("X-Linked-Etag") ?? head.headers.first(name: "ETag") {
-            headers.add(name: "ETag", value: etag)
-        }
-        // The storage has other ETags than the client has seen, so it cannot judge this condition.
-        if isContent { try visit.headers.requireMatch(headers.first(name: "ETag")) }
+        if let etag = answer.etag { headers.add(name: "ETag", value: etag) }
+        if isContent { try visit.headers.requireMatch(answer.etag) }
         // As for a model: a client that resumes at the branch would mix two versions.
         if isContent, visit.method == .HEAD, visit.knowsOrigin, let commit = said("X-Repo-Commit"),
             Catalog.isCommit(commit), commit != address.revision
@@ -174,6 +179,11 @@ extension UpstreamAnswer {
     fileprivate var isSuccess: Bool { (200..<300).contains(head.status.code) }
 
     fileprivate var length: UInt64? { head.headers.first(name: "Content-Length").flatMap { UInt64($0) } }
+
+    fileprivate var etag: String? {
+        head.headers.first(name: "X-Linked-Etag") ?? redirects.first(name: "X-Linked-Etag")
+            ?? head.headers.first(name: "ETag")
+    }
 
     /// The size of a file in Git LFS, which the Hub says when it redirects to the storage.
     fileprivate var listedSize: UInt64? {

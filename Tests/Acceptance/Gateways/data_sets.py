@@ -173,3 +173,23 @@ def test_a_question_is_repeated_if_the_upstream_closes_its_connection(world):
     answer = Gateway(world.site(), "--upstream", hub.api.url).request(
         "POST", "/api/datasets/org/rows/paths-info/main", b"paths=empty")
     same([each["path"] for each in answer.json], ["empty"], "the paths are")
+
+
+def test_a_resume_of_a_changed_data_file_gets_no_tail_of_the_new_one(world):
+    """This storage ignores conditions."""
+    hub, content = DataHub(world), FILES["data/train.parquet"]
+    door, path = Gateway(world.site(), "--upstream", hub.api.url), "/datasets/org/rows/resolve/main/data/train.parquet"
+    etag = door.request("HEAD", path).headers["ETag"]
+    same(door.get(path, {"Range": "bytes=50-59", "If-Range": etag}, 206).body, content[50:60], "the range is")
+    for stale in ('"old"', "Fri, 01 Jan 2021 00:00:00 GMT"):
+        for part in ("bytes=50-59", "bytes=400000-400009"):
+            expect(door.get(path, {"Range": part, "If-Range": stale}, 200).body == content, f"{part} mixes versions")
+    door.get(path, {"Range": "bytes=400000-400009", "If-Match": '"old"'}, 412)
+
+
+def test_a_long_wait_is_passed_on_although_the_gateway_is_patient(world):
+    hub = DataHub(world)
+    hub.api.answer = lambda request: request.reply(429, b"", {"Retry-After": "13"})
+    door = Gateway(world.site(), "--upstream", hub.api.url, "--timeout", 300)
+    for kind in ("datasets", "models"):
+        same(door.get(f"/api/{kind}/org/rows", status=429).headers["Retry-After"], "13", f"the wait for {kind} is")
