@@ -8,18 +8,6 @@ struct ModelCard: Sendable, Equatable {
 
     /// The tags of a listing stand in so many labels, with commas between them.
     private static let tagLabels = (1...8).map { "hf-tags-\($0)" }
-
-    /// The tasks that the endings of the class names of transformers stand for. The first that fits counts.
-    private static let tasks: KeyValuePairs = [
-        "ForCausalLM": "text-generation", "LMHeadModel": "text-generation", "ForMaskedLM": "fill-mask",
-        "Wav2Vec2ForSequenceClassification": "audio-classification", "ForAudioClassification": "audio-classification",
-        "ForSequenceClassification": "text-classification", "ForTokenClassification": "token-classification",
-        "ForQuestionAnswering": "question-answering", "ForImageClassification": "image-classification",
-        "ForObjectDetection": "object-detection", "ForSemanticSegmentation": "image-segmentation",
-        "ForDepthEstimation": "depth-estimation", "ForCTC": "automatic-speech-recognition",
-        "WhisperForConditionalGeneration": "automatic-speech-recognition",
-        "CLIPModel": "zero-shot-image-classification",
-    ]
 }
 
 extension ModelCard {
@@ -49,16 +37,6 @@ extension ModelCard {
 
     /// The card of a snapshot: the upstream's word, or else the front matter of `README.md`, or else `config.json`.
     init(of snapshot: HubSnapshot) async throws {
-        struct Configuration: Decodable {
-            struct Vision: Decodable {}
-            var architectures: [String]?
-            var modelType: String?
-            var vision: Vision?
-
-            enum CodingKeys: String, CodingKey {
-                case architectures, modelType = "model_type", vision = "vision_config"
-            }
-        }
         self = snapshot.card
         guard task == nil || library == nil else { return }
         let fields =
@@ -66,17 +44,11 @@ extension ModelCard {
         (task, library) = (task ?? fields["pipeline_tag"]?.first, library ?? fields["library_name"]?.first)
         // A file of this name may be anything.
         if task == nil || library == nil, let json = try await snapshot.peek(at: "config.json"),
-            let found = try? Visit.decode(Configuration.self, from: json),
+            let found = try? Visit.decode(ModelConfiguration.self, from: json),
             found.modelType != nil || found.architectures != nil
         {
-            let name = found.architectures?.first ?? ""
-            let generating = found.vision == nil ? "text2text-generation" : "image-text-to-text"
-            let other =
-                name.hasSuffix("ForConditionalGeneration")
-                ? generating : name.hasSuffix("Model") && found.vision == nil ? "feature-extraction" : nil
-            (task, library) = (
-                task ?? Self.tasks.first { name.hasSuffix($0.key) }?.value ?? other, library ?? "transformers"
-            )
+            task = task ?? found.task(tags: tags + (fields["tags"] ?? []))
+            library = library ?? "transformers"
         }
         guard tags.isEmpty else { return }
         var seen: Set<String> = []

@@ -238,3 +238,15 @@ def test_a_pushed_model_says_what_it_is_for(world):
              (task, library, {task, library, *tags} - {None}), f"the card '{name}'")
     same([model["id"] for model in door.get("/api/models?pipeline_tag=fill-mask").json],
          ["half", "plain", "quoted", "windows"], "the models for a task")
+
+
+def test_a_class_for_sound_or_images_is_not_taken_for_one_for_text(world):
+    door, card = node_door(world.site()), inline("README.md", b"---\ntags: [zero-shot-classification]\n---\n")
+    tasks = {"HubertForSequenceClassification": "audio-classification", "VitsModel": "text-to-speech",
+             "ViltForQuestionAnswering": "visual-question-answering", "ViTModel": "image-feature-extraction",
+             "BartForSequenceClassification": "zero-shot-classification", "BertModel": "feature-extraction",
+             "WhisperForConditionalGeneration": "automatic-speech-recognition", "BertForMultipleChoice": None}
+    for name, task in tasks.items():
+        more = ', "num_channels": 3' if name == "ViTModel" else ""
+        commit_to(door, name, card, inline("config.json", f'{{"architectures": ["{name}"]{more}}}'.encode()))
+        same(door.get(f"/api/models/{name}").json.get("pipeline_tag"), task, f"the task of {name} is")
