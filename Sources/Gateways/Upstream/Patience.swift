@@ -17,9 +17,8 @@ struct Patience: Sendable {
     /// For a client that waits, and must learn of an outage in time.
     static func brief(_ timeout: Duration?) -> Patience {
         let silence = max(timeout ?? .zero, Limits.upstreamSilence)
-        // The client's request ends before a longer wait does, so that wait is passed on.
-        let namedWait = Limits.upstreamSilence - .seconds(2)
-        return Patience(silence: silence, retries: silence - .seconds(2), namedWait: namedWait, outlastsOutages: false)
+        return Patience(
+            silence: silence, retries: silence - .seconds(2), namedWait: silence - .seconds(2), outlastsOutages: false)
     }
 
     /// For an import, and for a download that has begun.

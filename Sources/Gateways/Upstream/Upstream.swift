@@ -156,6 +156,8 @@ public struct Upstream: Sendable, CustomStringConvertible {
         var (retries, patience) = (Retries(), patience)
         // A wrong address must fail at once.
         patience.outlastsOutages = false
+        // Whatever the timeout, a client's request ends before a long wait does. So that wait is passed on.
+        if chosenPatience == nil { patience.namedWait = Patience.brief(nil).namedWait }
         while true {
             do throws(HoldfastError) {
                 return try await send(method, to: address, headers: headers, body: body)

@@ -216,3 +216,10 @@ def test_a_source_is_checked_by_the_rules_of_the_hub(world):
         same(store.pull("o/m"), files, f"{name} has")
     imports(store, hub, name="o/_m", status="failure", says="--as")
     imports(store, hub, "--as", "o/m", name="o/" + "m" * 97, status="failure", says="names no model")
+
+
+def test_a_patient_gateway_sits_out_a_wait_for_a_file(world):
+    hub, content = upstream(world)
+    hub.faults = {"large.bin": once(429, b"", {"Retry-After": 6})}
+    door = Gateway(Local(world), "--upstream", hub.url, "--timeout", 300)
+    expect(door.get(LARGE).body == content, "the gateway has sent other bytes")
