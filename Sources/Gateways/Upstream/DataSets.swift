@@ -87,6 +87,7 @@ struct DataSets: Sendable {
         if lacksSize, answer.listedSize == nil || answer.head.status != .ok {
             answer = try await upstream.ask(.GET, at: place, headers: asked, body: body)
         }
+        for name in names(ofRedirectsTo: answer) { try upstream.requireAllowed(name) }
         let (head, isContent) = (answer.head, isFile && answer.head.status.code < 400)
         func said(_ name: String) -> String? { head.headers.first(name: name) ?? answer.redirects.first(name: name) }
         var headers = HTTPHeaders(Self.answeredHeaders.compactMap { name in said(name).map { (name, $0) } })
@@ -125,13 +126,26 @@ struct DataSets: Sendable {
         return WebResponse(head.status, headers: headers, body: ByteBuffer(bytes: json))
     }
 
+    /// The data sets to which the upstream has redirected, as it does after a rename.
+    private func names(ofRedirectsTo answer: UpstreamAnswer) -> [String] {
+        answer.redirects["Location"].compactMap(upstream.base.following).compactMap { place in
+            let path = place.target.prefix { $0 != "?" }.trimmingPrefix(upstream.base.target)
+            return HubAddress(dataSet: path.split(separator: "/").map(String.init))?.name
+        }
+    }
+
     /// Passes a file on, unless the storage has a copy of another size than the upstream lists.
     ///
     /// - Parameter isListed: the listed size stands in for a missing length.
     private func file(
         at path: String, from answer: UpstreamAnswer, isListed: Bool, headers: HTTPHeaders, _ visit: Visit
     ) async throws -> WebResponse {
-        let (status, encoding) = (answer.head.status, answer.head.headers.first(name: "Content-Encoding"))
+        let status = answer.head.status
+        let encoding = answer.head.headers["Content-Encoding"].first { !["", "identity"].contains($0.lowercased()) }
+        // Compressed bytes cannot be cut to a range of the file.
+        if encoding != nil, answer.isSuccess, visit.headers.first(name: "Range") ?? "bytes=0-" != "bytes=0-" {
+            throw upstream.fault("compresses '\(path)', so it gives no range of it")
+        }
         var headers = headers
         if let encoding { headers.add(name: "Content-Encoding", value: encoding) }
         // Clients check their file against this size.
@@ -147,6 +161,12 @@ struct DataSets: Sendable {
                     throw upstream.fault("sends a part of '\(path)' without saying which")
                 }
                 (total, isWhole) = (numbers[2], length > 0 && length - 1 == last - first)
+                let asked = visit.headers.first(name: "Range") ?? "bytes=0-"
+                if let size = total ?? answer.listedSize,
+                    try WebResponse.range(asked, of: size)?.lowerBound ?? 0 != first
+                {
+                    throw upstream.fault("sends another part of '\(path)' than was asked for")
+                }
             }
             guard isWhole, total == nil || answer.listedSize ?? total == total else {
                 throw upstream.fault("sends '\(path)' with another size than it lists")

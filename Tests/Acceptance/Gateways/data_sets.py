@@ -17,6 +17,7 @@ from harness.folders import files_in
 Seen = collections.namedtuple("Seen", "server path headers")
 COMMIT = "5" * 40
 CHUNKED = {"Transfer-Encoding": "chunked"}
+IDENTITY = {"Content-Encoding": "identity"}
 FILES = {"README.md": b"rows", "data/50% é.csv": b"a,b\n1,2\n", "data/train.parquet": os.urandom(300_000), "empty": b""}
 
 
@@ -133,12 +134,14 @@ def test_a_short_or_compressed_copy_of_a_data_file_does_not_pass_for_the_file(wo
     door, path = Gateway(world.site(), "--upstream", hub.api.url), "/datasets/org/rows/resolve/main/data/train.parquet"
     hub.stored = 200, content[:100], {}
     door.request("HEAD", path, status=502)
-    for stored in [(200, content[:100], {}), (200, content[:100], CHUNKED),
+    for stored in [(200, content[:100], {}), (200, content[:100], CHUNKED), (200, content[:100], IDENTITY),
+                   (206, content[:93], {"Content-Range": f"bytes 0-92/{len(content)}"}),
                    (206, content[7:100], {"Content-Range": "bytes 7-99/100"}),
                    (206, content[7:50], {"Content-Range": f"bytes 7-99/{len(content)}"} | CHUNKED)]:
         hub.stored = stored
         door.get(path, {"Range": "bytes=7-"} if stored[0] == 206 else {}, 502)
     hub.stored = 200, gzip.compress(content), {"Content-Encoding": "gzip"}
+    door.get(path, {"Range": "bytes=7-9"}, 502)
     headers = door.get(path).headers
     same([headers["Content-Encoding"], headers["X-Linked-Size"]], ["gzip", str(len(content))], "the headers are")
 
@@ -148,7 +151,7 @@ def test_a_range_of_a_data_file_is_that_range_of_the_version_that_the_client_mea
     hub, content = DataHub(world), FILES["data/train.parquet"]
     door, path = Gateway(world.site(), "--upstream", hub.api.url), "/datasets/org/rows/resolve/main/data/train.parquet"
     asked = {"Range": "bytes=200000-200009", "If-Match": door.request("HEAD", path).headers["ETag"]}
-    for stored in (None, (200, content, {}), (200, content, CHUNKED)):
+    for stored in (None, (200, content, {}), (200, content, CHUNKED), (200, content, IDENTITY)):
         hub.stored = stored
         same(door.get(path, asked, 206).body, content[200_000:200_010], "the range is")
         door.get(path, asked | {"If-Match": '"old"'}, 412)
@@ -193,3 +196,17 @@ def test_a_long_wait_is_passed_on_although_the_gateway_is_patient(world):
     door = Gateway(world.site(), "--upstream", hub.api.url, "--timeout", 300)
     for kind in ("datasets", "models"):
         same(door.get(f"/api/{kind}/org/rows", status=429).headers["Retry-After"], "13", f"the wait for {kind} is")
+
+
+def test_the_new_name_of_a_data_set_must_be_allowed_too(world):
+    hub = DataHub(world)
+
+    def renames(request):
+        moved = request.path.replace("org/left", "other/rows").replace("org/stayed", "org/rows")
+        return hub.answer(request) if moved == request.path else request.reply(307, headers={"Location": moved})
+
+    hub.api.answer = renames
+    door = Gateway(world.site(), "--upstream", hub.api.url, "--upstream-allow", "org/*")
+    for route in ("/api/datasets/org/{}", "/datasets/org/{}/resolve/main/data/train.parquet"):
+        door.get(route.format("stayed"))
+        expect(b"--upstream-allow" in door.get(route.format("left"), status=404).body, f"{route} names no cause")
