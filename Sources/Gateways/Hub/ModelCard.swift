@@ -44,8 +44,7 @@ extension ModelCard {
         (task, library) = (task ?? fields["pipeline_tag"]?.first, library ?? fields["library_name"]?.first)
         // A file of this name may be anything.
         if task == nil || library == nil, let json = try await snapshot.peek(at: "config.json"),
-            let found = try? Visit.decode(ModelConfiguration.self, from: json),
-            found.modelType != nil || found.architectures != nil
+            let found = ModelConfiguration.read(json)
         {
             task = task ?? found.task(tags: tags + (fields["tags"] ?? []))
             library = library ?? "transformers"

@@ -1,12 +1,15 @@
+internal import NIOCore
+
 /// What the `config.json` of transformers says about a model's task.
 struct ModelConfiguration: Decodable {
-    /// An object whose fields do not matter.
-    struct Section: Decodable {}
+    /// A value of which only the presence matters.
+    struct Ignored: Decodable {
+        init(from decoder: any Decoder) {}
+    }
 
     var architectures: [String]?
     var modelType: String?
-    var vision, audio: Section?
-    var channels: Int?
+    var vision, audio, channels: Ignored?
 
     enum CodingKeys: String, CodingKey {
         case architectures, modelType = "model_type", vision = "vision_config", audio = "audio_config"
@@ -47,6 +50,13 @@ struct ModelConfiguration: Decodable {
     private static let variants: [String: [String]] = [
         "text-classification": ["zero-shot-classification"], "text2text-generation": ["summarization", "translation"],
     ]
+
+    /// Nil unless transformers has written it. Python writes `Infinity` and `NaN`, which JSON lacks.
+    static func read(_ json: ByteBuffer) -> ModelConfiguration? {
+        let plain = Array(buffer: json).replacing("Infinity".utf8, with: "0".utf8).replacing("NaN".utf8, with: "0".utf8)
+        let found = try? Visit.decode(Self.self, from: ByteBuffer(bytes: plain))
+        return found?.modelType != nil || found?.architectures != nil ? found : nil
+    }
 
     /// Nil if the class does not tell.
     func task(tags: [String]) -> String? {

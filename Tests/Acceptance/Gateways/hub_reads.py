@@ -247,6 +247,6 @@ def test_a_class_for_sound_or_images_is_not_taken_for_one_for_text(world):
              "BartForSequenceClassification": "zero-shot-classification", "BertModel": "feature-extraction",
              "WhisperForConditionalGeneration": "automatic-speech-recognition", "BertForMultipleChoice": None}
     for name, task in tasks.items():
-        more = ', "num_channels": 3' if name == "ViTModel" else ""
+        more = ', "num_channels": [3]' if name == "ViTModel" else ', "limits": [NaN, -Infinity]'
         commit_to(door, name, card, inline("config.json", f'{{"architectures": ["{name}"]{more}}}'.encode()))
         same(door.get(f"/api/models/{name}").json.get("pipeline_tag"), task, f"the task of {name} is")
