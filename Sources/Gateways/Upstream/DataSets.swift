@@ -6,7 +6,7 @@ internal import NIOHTTP1
 /// Passes reads of public data sets on to the upstream, because `HF_ENDPOINT` turns a whole program to the gateway.
 ///
 /// Invariants:
-/// 1. No token goes upstream, and nothing is kept or checked.
+/// 1. No token goes upstream, and nothing is kept or hashed.
 /// 2. The client gets no link to the upstream, which it may not reach.
 struct DataSets: Sendable {
     /// It has no token.
@@ -16,7 +16,7 @@ struct DataSets: Sendable {
     private static let reads = ["revision", "tree", "refs", "commits", "auth-check", "resolve"]
     private static let askedHeaders = ["Range", "If-None-Match", "Content-Type"]
     private static let answeredHeaders = [
-        "X-Repo-Commit", "X-Error-Code", "X-Error-Message", "Content-Range", "Accept-Ranges",
+        "X-Repo-Commit", "X-Error-Code", "X-Error-Message", "Accept-Ranges",
     ]
 
     /// Nil if the request is no read of a data set.
@@ -74,10 +74,9 @@ struct DataSets: Sendable {
             : route
         let place = upstream.address(query.isEmpty ? target : "\(target)?\(query)")
         var answer = try await upstream.ask(visit.method, at: place, headers: asked, body: body)
-        // The storage has other ETags than the client has seen, and may ignore conditions. So they are judged here.
-        if isFile, [.partialContent, .rangeNotSatisfiable].contains(answer.head.status),
-            visit.headers.first(name: "If-Range").map({ $0 != answer.etag }) == true
-                || visit.headers.lists(answer.etag, in: "If-Match") == false
+        // Mirrors get ranges wrong in many ways. The range is then cut from the whole file.
+        if isFile, asked.contains(name: "Range"), answer.isSuccess || answer.head.status == .rangeNotSatisfiable,
+            !answer.isRange(askedIn: visit.headers)
         {
             asked.remove(name: "Range")
             answer = try await upstream.ask(visit.method, at: place, headers: asked, body: body)
@@ -88,7 +87,8 @@ struct DataSets: Sendable {
             answer = try await upstream.ask(.GET, at: place, headers: asked, body: body)
         }
         for name in names(ofRedirectsTo: answer) { try upstream.requireAllowed(name) }
-        let (head, isContent) = (answer.head, isFile && answer.head.status.code < 400)
+        let head = answer.head
+        let isContent = isFile && (answer.isSuccess || head.status == .notModified)
         func said(_ name: String) -> String? { head.headers.first(name: name) ?? answer.redirects.first(name: name) }
         var headers = HTTPHeaders(Self.answeredHeaders.compactMap { name in said(name).map { (name, $0) } })
         headers.add(name: "Content-Type", value: isContent ? "application/octet-stream" : "application/json")
@@ -112,8 +112,7 @@ struct DataSets: Sendable {
             headers.add(name: "Link", value: "<\(visit.origin)\(route)\(cursor)>; rel=\"next\"")
         }
         if isContent {
-            let isListed = lacksSize && head.status == .ok
-            return try await file(at: address.path, from: answer, isListed: isListed, headers: headers, visit)
+            return try await file(at: address.path, from: answer, isListed: lacksSize, headers: headers, visit)
         }
         if visit.method == .HEAD {
             return WebResponse(head.status, headers: headers, bytes: answer.length ?? 0) { _ in }
@@ -140,49 +139,38 @@ struct DataSets: Sendable {
     private func file(
         at path: String, from answer: UpstreamAnswer, isListed: Bool, headers: HTTPHeaders, _ visit: Visit
     ) async throws -> WebResponse {
-        let status = answer.head.status
-        let encoding = answer.head.headers["Content-Encoding"].first { !["", "identity"].contains($0.lowercased()) }
+        guard answer.isSuccess else { return WebResponse(answer.head.status, headers: headers) }
+        let encoding = answer.encoding
         // Compressed bytes cannot be cut to a range of the file.
-        if encoding != nil, answer.isSuccess, visit.headers.first(name: "Range") ?? "bytes=0-" != "bytes=0-" {
+        if encoding != nil, visit.headers.first(name: "Range") ?? "bytes=0-" != "bytes=0-" {
             throw upstream.fault("compresses '\(path)', so it gives no range of it")
         }
         var headers = headers
         if let encoding { headers.add(name: "Content-Encoding", value: encoding) }
         // Clients check their file against this size.
         if let size = answer.listedSize { headers.add(name: "X-Linked-Size", value: "\(size)") }
-        func check(_ length: UInt64) throws {
-            guard encoding == nil, answer.isSuccess else { return }
-            var (total, isWhole) = (UInt64?(length), true)
-            if status == .partialContent {
-                // Such as `bytes 7-99/300`.
-                let range = answer.head.headers.first(name: "Content-Range") ?? ""
-                let numbers = range.trimmingPrefix("bytes ").split { "-/".contains($0) }.map { UInt64($0) }
-                guard numbers.count == 3, let first = numbers[0], let last = numbers[1], first <= last else {
-                    throw upstream.fault("sends a part of '\(path)' without saying which")
-                }
-                (total, isWhole) = (numbers[2], length > 0 && length - 1 == last - first)
-                let asked = visit.headers.first(name: "Range") ?? "bytes=0-"
-                if let size = total ?? answer.listedSize,
-                    try WebResponse.range(asked, of: size)?.lowerBound ?? 0 != first
-                {
-                    throw upstream.fault("sends another part of '\(path)' than was asked for")
-                }
-            }
-            guard isWhole, total == nil || answer.listedSize ?? total == total else {
-                throw upstream.fault("sends '\(path)' with another size than it lists")
-            }
+        let isRange = answer.isRange(askedIn: visit.headers)
+        let part = answer.head.status == .partialContent ? answer.part : nil
+        guard isRange || answer.head.status == .ok || part.map({ $0.range == 0..<($0.total ?? 0) }) == true else {
+            throw upstream.fault("sends another part of '\(path)' than was asked for")
         }
-        var (length, source) = (answer.length ?? (isListed ? answer.listedSize : nil), ByteSource(next: answer.next))
+        let partBytes: UInt64? = part.map { $0.range.upperBound - $0.range.lowerBound }
+        var length = answer.length ?? (isListed ? partBytes ?? answer.listedSize : nil)
+        var source = ByteSource(next: answer.next)
         if length == nil {
             var whole: ByteBuffer? = try await collect(answer)
             (length, source) = (UInt64(whole?.readableBytes ?? 0), ByteSource(next: { whole.take() }))
         }
-        try check(length ?? 0)
-        // A mirror may ignore a range. `HfFileSystem` would take the start of the file for that range.
-        if status == .ok, encoding == nil {
+        let total = part == nil ? length : part?.total
+        guard partBytes ?? length == length, encoding != nil || total == nil || answer.listedSize ?? total == total
+        else { throw upstream.fault("sends '\(path)' with another size than it lists") }
+        if !isRange, encoding == nil {
             return try await .file(bytes: length ?? 0, headers: headers, for: visit) { [source] in source.cut(to: $0) }
         }
-        return WebResponse(status, headers: headers, bytes: length ?? 0) { [source] write in
+        if isRange, let range = answer.head.headers.first(name: "Content-Range") {
+            headers.add(name: "Content-Range", value: range)
+        }
+        return WebResponse(isRange ? .partialContent : .ok, headers: headers, bytes: length ?? 0) { [source] write in
             while let piece = try await source.next() { try await write(piece) }
         }
     }
@@ -198,7 +186,15 @@ struct DataSets: Sendable {
 extension UpstreamAnswer {
     fileprivate var isSuccess: Bool { (200..<300).contains(head.status.code) }
 
-    fileprivate var length: UInt64? { head.headers.first(name: "Content-Length").flatMap { UInt64($0) } }
+    /// Whether it is exactly the range that a client wants, of the version that the client means. The storage cannot
+    /// judge the conditions, because it has other ETags than the client has seen.
+    fileprivate func isRange(askedIn headers: HTTPHeaders) -> Bool {
+        guard head.status == .partialContent, encoding == nil, let part, let asked = headers.first(name: "Range"),
+            headers.first(name: "If-Range") ?? etag == etag, headers.lists(etag, in: "If-Match") != false
+        else { return false }
+        // A range behind the end is refused later, by the size of the whole file.
+        return part.range == (try? WebResponse.range(asked, of: part.total ?? listedSize ?? .max))
+    }
 
     fileprivate var etag: String? {
         head.headers.first(name: "X-Linked-Etag") ?? redirects.first(name: "X-Linked-Etag")

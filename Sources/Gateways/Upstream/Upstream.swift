@@ -138,6 +138,10 @@ public struct Upstream: Sendable, CustomStringConvertible {
                 throw busy(status, for: seconds)
             }
             answer.redirects = redirects
+            // Some mirrors, such as olah, send a range with the status 200.
+            if answer.head.status == .ok, let part = answer.part, part.range != 0..<(part.total ?? 0) {
+                answer.head.status = .partialContent
+            }
             guard followsRedirects, [301, 302, 303, 307, 308].contains(answer.head.status.code) else { return answer }
             guard let next = answer.head.headers.first(name: "Location").flatMap(address.following),
                 next.origin.usesTLS || next.isLoopback && base.isLoopback

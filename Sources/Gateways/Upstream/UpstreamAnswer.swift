@@ -5,7 +5,7 @@ internal import NIOHTTP1
 
 /// The answer to one request. Its failures name the upstream, and say what to do.
 struct UpstreamAnswer: Sendable {
-    let head: HTTPResponseHead
+    var head: HTTPResponseHead
     /// Where it came from.
     let address: UpstreamAddress
     /// The headers of the redirects that led there.
@@ -88,5 +88,24 @@ struct UpstreamAnswer: Sendable {
         return HoldfastError(
             cause == .silent ? .deadlineExceeded : .unavailable, message,
             details: cause == .cancelled || cause == .untrusted ? [:] : [Retries.passingDetail: "true"])
+    }
+}
+
+extension UpstreamAnswer {
+    var length: UInt64? { head.headers.first(name: "Content-Length").flatMap { UInt64($0) } }
+
+    /// How the body is compressed. Some S3 stores keep `aws-chunked` from the upload, and send plain bytes.
+    var encoding: String? {
+        head.headers["Content-Encoding"].first { !["", "identity", "aws-chunked"].contains($0.lowercased()) }
+    }
+
+    /// What `Content-Range` says, such as `bytes 7-99/300`. Nil if it is not valid, or the body has another length.
+    var part: (range: Range<UInt64>, total: UInt64?)? {
+        let words = (head.headers.first(name: "Content-Range") ?? "").trimmingPrefix("bytes ")
+        let numbers = words.split { "-/".contains($0) }.map { UInt64($0) }
+        guard numbers.count == 3, let first = numbers[0], let last = numbers[1], first <= last, last < .max,
+            length == nil || length == last + 1 - first
+        else { return nil }
+        return (first..<last + 1, numbers[2])
     }
 }

@@ -87,7 +87,9 @@ struct UpstreamRange: Sendable {
         isIgnored = head.status == .ok
         let size =
             isIgnored ? head.headers.first(name: "Content-Length") : stated.split(separator: "/").last.map(String.init)
-        guard size.flatMap({ UInt64($0) }) ?? bytes == bytes else { throw source.wrong("size") }
+        guard size.flatMap({ UInt64($0) }) ?? bytes == bytes else {
+            throw found.encoding == nil ? source.wrong("size") : upstream.fault("compresses '\(source.file.path)'")
+        }
         (answer, address, place) = (found, found.address, isIgnored ? 0 : rest.lowerBound)
         return found
     }

@@ -210,3 +210,18 @@ def test_the_new_name_of_a_data_set_must_be_allowed_too(world):
     for route in ("/api/datasets/org/{}", "/datasets/org/{}/resolve/main/data/train.parquet"):
         door.get(route.format("stayed"))
         expect(b"--upstream-allow" in door.get(route.format("left"), status=404).body, f"{route} names no cause")
+
+
+def test_a_mirror_that_gets_ranges_wrong_gives_the_right_bytes(world):
+    hub, content = DataHub(world), os.urandom(5000)
+    door, path = Gateway(world.site(), "--upstream", hub.api.url), "/datasets/org/rows/resolve/main/rows.csv"
+    for status, body, stated in [(200, content[800:], "800-4999/5000"), (200, content[800:], None),
+                                 (200, content, "800-4999/5000"), (206, content[800:900], "800-899/5000"),
+                                 (206, content[:4200], "0-4199/*"), (206, content[800:], None), (416, b"", None)]:
+        wrong = status, body, {"Content-Range": f"bytes {stated}"} if stated else {}
+        hub.api.answer = lambda asked, wrong=wrong: asked.reply(*(wrong if asked.headers["Range"] else (200, content)))
+        answer = door.get(path, {"Range": "bytes=800-"}, 206)
+        expect(answer.body == content[800:], f"{status} with {stated} gives other bytes")
+        same(answer.headers.get_all("Content-Range"), ["bytes 800-4999/5000"], "the range is")
+    hub.api.answer = lambda asked: asked.reply(206, content[:100], {"Content-Range": "bytes 0-99/5000"})
+    door.get(path, status=502)

@@ -223,3 +223,16 @@ def test_a_patient_gateway_sits_out_a_wait_for_a_file(world):
     hub.faults = {"large.bin": once(429, b"", {"Retry-After": 6})}
     door = Gateway(Local(world), "--upstream", hub.url, "--timeout", 300)
     expect(door.get(LARGE).body == content, "the gateway has sent other bytes")
+
+
+def test_a_mirror_may_send_ranges_with_the_status_200(world):
+    hub, content = upstream(world, RANGE_BYTES + 1000)
+
+    def answers(request, content):
+        span = request.span(content)
+        stated = {"Content-Range": f"bytes {span.start}-{span.stop - 1}/{len(content)}"}
+        return request.reply(200, content[span.start:span.stop], stated)
+
+    hub.faults["large.bin"] = answers
+    imports(store := Local(world), hub)
+    expect(store.pull(NAME)["large.bin"] == content, "the import has other bytes")
