@@ -65,7 +65,7 @@ struct DataSets: Sendable {
             separator: "&")
         var asked = HTTPHeaders(Self.askedHeaders.flatMap { name in visit.headers[name].map { (name, $0) } })
         // A server may ignore several ranges, and a model's download does so too.
-        if asked["Range"].joined(separator: ",").contains(",") { asked.remove(name: "Range") }
+        if !isFile || asked["Range"].joined(separator: ",").contains(",") { asked.remove(name: "Range") }
         if visit.method == .POST { asked.add(name: "Content-Length", value: "\(body.readableBytes)") }
         // The slashes of a file's path may have come encoded.
         let target =
@@ -75,7 +75,7 @@ struct DataSets: Sendable {
         let place = upstream.address(query.isEmpty ? target : "\(target)?\(query)")
         var answer = try await upstream.ask(visit.method, at: place, headers: asked, body: body)
         // Mirrors get ranges wrong in many ways. The range is then cut from the whole file.
-        if isFile, asked.contains(name: "Range"), answer.isSuccess || answer.head.status == .rangeNotSatisfiable,
+        if asked.contains(name: "Range"), answer.isSuccess || answer.head.status == .rangeNotSatisfiable,
             !answer.isRange(askedIn: visit.headers)
         {
             asked.remove(name: "Range")

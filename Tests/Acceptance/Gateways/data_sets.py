@@ -222,6 +222,7 @@ def test_a_mirror_that_gets_ranges_wrong_gives_the_right_bytes(world):
         hub.api.answer = lambda asked, wrong=wrong: asked.reply(*(wrong if asked.headers["Range"] else (200, content)))
         answer = door.get(path, {"Range": "bytes=800-"}, 206)
         expect(answer.body == content[800:], f"{status} with {stated} gives other bytes")
+        expect(door.get("/api/datasets/org/rows", {"Range": "bytes=800-"}).body == content, "the API gives a part")
         same(answer.headers.get_all("Content-Range"), ["bytes 800-4999/5000"], "the range is")
     hub.api.answer = lambda asked: asked.reply(206, content[:100], {"Content-Range": "bytes 0-99/5000"})
     door.get(path, status=502)
