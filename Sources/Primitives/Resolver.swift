@@ -253,7 +253,7 @@ package enum Resolver {
     package struct Holding: Sendable {
         /// The sizes of the files that the cluster has, by their paths.
         package var kept: [String: UInt64]
-        /// The paths of the commit's other files, without the empty ones.
+        /// The paths of the files that are not fetched yet. Empty files do not count.
         package var unfetched: Set<String>
         fileprivate var isWhole: Bool { unfetched.isEmpty }
 

@@ -1,6 +1,6 @@
 internal import NIOCore
 
-/// What the `config.json` of transformers says about a model's task.
+/// Guesses a model's task from its `config.json`.
 struct ModelConfiguration: Decodable {
     /// A value of which only the presence matters.
     struct Ignored: Decodable {
@@ -16,7 +16,7 @@ struct ModelConfiguration: Decodable {
         case channels = "num_channels"
     }
 
-    /// The tasks that the endings of class names stand for.
+    /// Maps the suffix of a class name to its task.
     private static let tasks: KeyValuePairs = [
         "ForCausalLM": "text-generation", "LMHeadModel": "text-generation", "ForMaskedLM": "fill-mask",
         "ForAudioClassification": "audio-classification", "ForVideoClassification": "video-classification",
@@ -28,7 +28,7 @@ struct ModelConfiguration: Decodable {
         "CLIPModel": "zero-shot-image-classification",
     ]
 
-    /// The families of classes in which an ending means another task, as in the auto classes of transformers.
+    /// Exceptions to `tasks`, from the auto classes of transformers. `families` lists prefixes of class names.
     private static let exceptions: [(ending: String, task: String, families: String)] = [
         ("ForSequenceClassification", "audio-classification", "Data2VecAudio Hubert SEW UniSpeech Wav2Vec2 WavLM"),
         ("ForQuestionAnswering", "visual-question-answering", "Blip Vilt"),

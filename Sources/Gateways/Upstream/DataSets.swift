@@ -186,13 +186,13 @@ struct DataSets: Sendable {
 extension UpstreamAnswer {
     fileprivate var isSuccess: Bool { (200..<300).contains(head.status.code) }
 
-    /// Whether it is exactly the range that a client wants, of the version that the client means. The storage cannot
+    /// Whether this answer matches the client's `Range`, `If-Range` and `If-Match`. The storage cannot
     /// judge the conditions, because it has other ETags than the client has seen.
     fileprivate func isRange(askedIn headers: HTTPHeaders) -> Bool {
         guard head.status == .partialContent, encoding == nil, let part, let asked = headers.first(name: "Range"),
             headers.first(name: "If-Range") ?? etag == etag, headers.lists(etag, in: "If-Match") != false
         else { return false }
-        // A range behind the end is refused later, by the size of the whole file.
+        // If the range starts past the end, `WebResponse.file` answers 416 later.
         return part.range == (try? WebResponse.range(asked, of: part.total ?? listedSize ?? .max))
     }
 
