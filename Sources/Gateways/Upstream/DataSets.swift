@@ -117,6 +117,7 @@ struct DataSets: Sendable {
         if visit.method == .HEAD {
             return WebResponse(head.status, headers: headers, bytes: answer.length ?? 0) { _ in }
         }
+        if answer.isSuccess, answer.encoding != nil { throw upstream.fault("compresses the answers of its API") }
         let whole = try await collect(answer)
         // With this field, a client would download by Xet, past the gateway.
         let json = try await offThePool {
@@ -145,6 +146,9 @@ struct DataSets: Sendable {
         if encoding != nil, visit.headers.first(name: "Range") ?? "bytes=0-" != "bytes=0-" {
             throw upstream.fault("compresses '\(path)', so it gives no range of it")
         }
+        if let encoding, visit.method == .GET, !visit.headers["Accept-Encoding"].joined().contains(encoding) {
+            throw upstream.fault("compresses '\(path)', and this client does not accept that")
+        }
         var headers = headers
         if let encoding { headers.add(name: "Content-Encoding", value: encoding) }
         // Clients check their file against this size.
@@ -152,7 +156,7 @@ struct DataSets: Sendable {
         let isRange = answer.isRange(askedIn: visit.headers)
         let part = answer.head.status == .partialContent ? answer.part : nil
         guard isRange || answer.head.status == .ok || part.map({ $0.range == 0..<($0.total ?? 0) }) == true else {
-            throw upstream.fault("sends another part of '\(path)' than was asked for")
+            throw upstream.fault("sends the wrong range of '\(path)'")
         }
         let partBytes: UInt64? = part.map { $0.range.upperBound - $0.range.lowerBound }
         var length = answer.length ?? (isListed ? partBytes ?? answer.listedSize : nil)

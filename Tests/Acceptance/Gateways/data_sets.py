@@ -142,8 +142,11 @@ def test_a_short_or_compressed_copy_of_a_data_file_does_not_pass_for_the_file(wo
         door.get(path, {"Range": "bytes=7-"} if stored[0] == 206 else {}, 502)
     hub.stored = 200, gzip.compress(content), {"Content-Encoding": "gzip"}
     door.get(path, {"Range": "bytes=7-9"}, 502)
-    headers = door.get(path).headers
+    door.get(path, status=502)
+    headers = door.get(path, {"Accept-Encoding": "gzip"}).headers
     same([headers["Content-Encoding"], headers["X-Linked-Size"]], ["gzip", str(len(content))], "the headers are")
+    hub.api.answer = lambda request: request.reply(200, gzip.compress(b"{}"), {"Content-Encoding": "gzip"})
+    door.get("/api/datasets/org/rows", status=502)
 
 
 def test_a_range_of_a_data_file_is_that_range_of_the_version_that_the_client_means(world):
