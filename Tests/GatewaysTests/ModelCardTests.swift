@@ -8,16 +8,20 @@ import Testing
         "---\npipeline_tag: fill-mask\ntags:\n- a\n- b\n---\n# Title\nlibrary_name: no",
         "\u{FEFF}\r\n--- \r\n# A note\r\n\"pipeline_tag\": 'fill-mask' # why\r\ntags: [a, \"b\"]\r\nlibrary_name:\r\n---",
         "---\ntags:\n  - a\n\n  - 'b'\nwidget:\n  pipeline_tag: other\npipeline_tag:   fill-mask  \n---\n",
+        "---\npipeline_tag:\n  fill-mask\ntags: [\n  a,\n  b\n]\n---",
+        "---\r  pipeline_tag: !!str >-\r    fill-mask\r  tags: &all\r  - a\r  - b\r---",
+        "---\ntask: &t fill-mask\npipeline_tag: *t\ntags:\n  [a, b,]\n---",
+        "---\n{\"x\": {\"tags\": \"],\"}, y: it's,\n\"pipeline_tag\":\"fill-mask\", tags: [a, 'b']}\n---",
     ])
     func `front matter gives the same fields however it was saved`(card: String) throws {
-        let fields = try #require(ModelCard.frontMatter(of: card))
+        let fields = try #require(FrontMatter(Array(card.utf8))).fields
         #expect(fields["pipeline_tag"] == ["fill-mask"] && fields["tags"] == ["a", "b"])
         #expect(fields["library_name"]?.first == nil)
     }
 
     @Test(arguments: ["", "---", "# Title\n---\na: b\n---", "---\na: b"])
     func `a card without a closed block has no front matter`(card: String) {
-        #expect(ModelCard.frontMatter(of: card) == nil)
+        #expect(FrontMatter(Array(card.utf8))?.isClosed != true)
     }
 
     @Test func `labels keep what fits`() {

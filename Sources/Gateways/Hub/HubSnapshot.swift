@@ -45,7 +45,7 @@ struct HubSnapshot: Sendable {
     /// The first bytes of a file; nil if there is no such file, or if the cluster lacks it.
     func peek(at path: String) async throws -> ByteBuffer? {
         guard let file = files.file(at: path), file.bytes > 0 else { return nil }
-        return try await (openKept ?? open)(file, 0..<min(file.bytes, Limits.peekedBytesMax))?.collect()
+        return try await (openKept ?? open)(file, 0..<min(file.bytes, Limits.cardBytesMax))?.collect()
     }
 }
 

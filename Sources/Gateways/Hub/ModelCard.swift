@@ -39,14 +39,19 @@ extension ModelCard {
     init(of snapshot: HubSnapshot) async throws {
         self = snapshot.card
         guard task == nil || library == nil else { return }
-        let fields =
-            try await snapshot.peek(at: "README.md").flatMap { Self.frontMatter(of: String(buffer: $0)) } ?? [:]
-        (task, library) = (task ?? fields["pipeline_tag"]?.first, library ?? fields["library_name"]?.first)
+        let text = try await snapshot.peek(at: "README.md") ?? ByteBuffer()
+        let matter = try await offThePool { FrontMatter(Array(buffer: text)) }
+        let isCut = matter?.isClosed == false && text.readableBytes == Limits.cardBytesMax
+        let fields = matter.flatMap { $0.isClosed || isCut ? $0.fields : nil } ?? [:]
+        let stated = fields["pipeline_tag"]?.first
+        if stated?.allSatisfy({ $0.isLetter || $0.isNumber || "-_".contains($0) }) == true { task = task ?? stated }
+        library = library ?? fields["library_name"]?.first
         // A file of this name may be anything.
         if task == nil || library == nil, let json = try await snapshot.peek(at: "config.json"),
-            let found = ModelConfiguration.read(json)
+            let found = try await offThePool({ ModelConfiguration.read(json) })
         {
-            task = task ?? found.task(tags: tags + (fields["tags"] ?? []))
+            // No guess may replace a task that the card states, even if that one cannot be read.
+            if stated == nil, !isCut { task = task ?? found.task(tags: tags + (fields["tags"] ?? [])) }
             library = library ?? "transformers"
         }
         guard tags.isEmpty else { return }
@@ -55,36 +60,5 @@ extension ModelCard {
         tags = ([library, task].compactMap(\.self) + (fields["tags"] ?? []) + licenses).filter {
             seen.insert($0).inserted
         }
-    }
-
-    /// The top-level fields of the YAML between the first two lines of `---`, each as its text or as the items of its
-    /// list. Nil if there is no such block.
-    static func frontMatter(of card: String) -> [String: [String]]? {
-        func trimmed(_ text: Substring) -> Substring {
-            text.drop(while: \.isWhitespace).dropLast(text.reversed().prefix(while: \.isWhitespace).count)
-        }
-        func value(_ text: Substring) -> String? {
-            let text = trimmed(text)
-            if let quote = text.first, "\"'".contains(quote) { return String(text.dropFirst().prefix { $0 != quote }) }
-            return ["", "null", "~"].contains(text) ? nil : String(text)
-        }
-        let lines = card.trimmingPrefix("\u{FEFF}").split(whereSeparator: \.isNewline).drop {
-            $0.allSatisfy(\.isWhitespace)
-        }
-        guard lines.first.map(trimmed) == "---", let end = lines.dropFirst().firstIndex(where: { $0.hasPrefix("---") })
-        else { return nil }
-        var (fields, key) = ([String: [String]](), "")
-        for whole in lines[..<end].dropFirst() where trimmed(whole).first != "#" {
-            let line = whole.split(separator: " #", maxSplits: 1, omittingEmptySubsequences: false)[0]
-            if trimmed(line).hasPrefix("- ") {
-                fields[key, default: []] += value(trimmed(line).dropFirst()).map { [$0] } ?? []
-            } else if line.first?.isWhitespace == false, let colon = line.firstIndex(of: ":") {
-                key = value(line[..<colon]) ?? ""
-                let rest = trimmed(line[colon...].dropFirst())
-                fields[key] = (rest.first == "[" ? rest.dropFirst().prefix { $0 != "]" }.split(separator: ",") : [rest])
-                    .compactMap(value)
-            }
-        }
-        return fields
     }
 }

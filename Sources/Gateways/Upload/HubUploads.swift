@@ -129,7 +129,7 @@ struct HubUploads: Sendable {
         struct Question: Decodable { var content: String? }
         _ = try await visit.inTime { try await visit.reader() }
         let card = try await visit.json(Question.self).content ?? ""
-        let fields = try await offThePool { ModelCard.frontMatter(of: card) }
+        let fields = try await offThePool { FrontMatter(Array(card.utf8)).flatMap { $0.isClosed ? $0.fields : nil } }
         let warnings = fields == nil ? [["message": "The card has no metadata between two lines of '---'."]] : []
         // The entries of a list have fields, so each has a colon.
         let isBad = fields?["model-index"]?.first.map { !$0.contains(":") } == true

@@ -250,3 +250,14 @@ def test_a_class_for_sound_or_images_is_not_taken_for_one_for_text(world):
         more = ', "num_channels": [3]' if name == "ViTModel" else ', "limits": [NaN, -Infinity]'
         commit_to(door, name, card, inline("config.json", f'{{"architectures": ["{name}"]{more}}}'.encode()))
         same(door.get(f"/api/models/{name}").json.get("pipeline_tag"), task, f"the task of {name} is")
+
+
+def test_no_guess_replaces_the_task_of_a_long_or_unusual_card(world):
+    door, stated, result = node_door(world.site()), "pipeline_tag: fill-mask\n", f"- name: {'x' * 1000}\n"
+    config = inline("config.json", b'{"architectures": ["Qwen2ForCausalLM"], "labels": "%s"}' % (b"x" * 300_000))
+    for number, (matter, encoding, task) in enumerate([
+            (f"model-index:\n{result * 1100}{stated}", "utf-8", "fill-mask"), (stated, "utf-16", "fill-mask"),
+            (f"model-index:\n{result * 4200}{stated}", "utf-8", None), ("pipeline_tag: *lost\n", "utf-8", None),
+            ("license: mit\n", "utf-8", "text-generation")]):
+        commit_to(door, f"m{number}", config, inline("README.md", f"---\n{matter}---\n".encode(encoding)))
+        same(door.get(f"/api/models/m{number}").json.get("pipeline_tag"), task, f"the task of card {number} is")
