@@ -12,6 +12,8 @@ import Testing
         "---\r  pipeline_tag: !!str >-\r    fill-mask\r  tags: &all\r  - a\r  - b\r---",
         "---\ntask: &t fill-mask\npipeline_tag: *t\ntags:\n  [a, b,]\n---",
         "---\n{\"x\": {\"tags\": \"],\"}, y: it's,\n\"pipeline_tag\":\"fill-mask\", tags: [a, 'b']}\n---",
+        "---\n{x: 'it''s #1', pipeline_tag: fill-mask, tags: [a, b]} # c\n---",
+        "---\npipeline_tag: fill-mask\t# c\ntags:\n-\n  a\n- >-\n  b\n---",
     ])
     func `front matter gives the same fields however it was saved`(card: String) throws {
         let fields = try #require(FrontMatter(Array(card.utf8))).fields

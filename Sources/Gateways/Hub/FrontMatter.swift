@@ -19,8 +19,8 @@ struct FrontMatter {
         while !rest.isEmpty, !isClosed {
             let whole = Self.takeLine(from: &rest)
             isClosed = whole.starts(with: "---".utf8)
-            let line = whole.prefix(upTo: whole.firstRange(of: " #".utf8)?.lowerBound ?? whole.endIndex).trimmed
-            guard !isClosed, !line.isEmpty, !line.begins(withOneOf: "#"), entries.count < Self.itemsMax else {
+            let line = whole.withoutComment.trimmed
+            guard !isClosed, !line.isEmpty, entries.count < Self.itemsMax else {
                 continue
             }
             let depth = line.startIndex - whole.startIndex
@@ -47,34 +47,33 @@ struct FrontMatter {
         let value = joined.withoutIndicators
         if value.begins(withOneOf: "[") { return flowItems(of: value) }
         guard value.starts(with: "- ".utf8) else { return [joined] }
-        return lines.filter { $0.starts(with: "- ".utf8) }.map { $0.dropFirst() }
+        return lines.reduce(into: []) { items, line in
+            if line.prefix(2).trimmed.elementsEqual("-".utf8) {
+                items.append(line.dropFirst())
+            } else if !items.isEmpty {
+                items[items.count - 1] += [32] + line
+            }
+        }
     }
 
     /// What stands between the commas of `[…]` or `{…}`.
     private static func flowItems(of value: Bytes) -> [Bytes] {
         var (items, start, depth) = ([Bytes](), value.startIndex + 1, 0)
-        var quote: UInt8?
-        for index in value.indices where items.count < itemsMax {
+        for index in value.unquotedIndices where items.count < itemsMax {
             let rest = value[index...]
-            if quote != nil {
-                if rest.first == quote, value[index - 1] != UInt8(ascii: "\\") { quote = nil }
-            } else if rest.begins(withOneOf: "\"'"), value[(index - 1)...].begins(withOneOf: " ,:[{") {
-                quote = rest.first
-            } else {
-                depth += rest.begins(withOneOf: "[{") ? 1 : rest.begins(withOneOf: "]}") ? -1 : 0
-                guard depth == 0 || depth == 1 && rest.begins(withOneOf: ",") else { continue }
-                items.append(value[start..<index])
-                start = index + 1
-                if depth == 0 { break }
-            }
+            depth += rest.begins(withOneOf: "[{") ? 1 : rest.begins(withOneOf: "]}") ? -1 : 0
+            guard depth == 0 || depth == 1 && rest.begins(withOneOf: ",") else { continue }
+            items.append(value[start..<index])
+            start = index + 1
+            if depth == 0 { break }
         }
         return items
     }
 
     private mutating func text(_ item: Bytes) -> String? {
         let value = item.withoutIndicators
-        let isQuoted = value.begins(withOneOf: "\"'")
-        let text = String(decoding: isQuoted ? value.dropFirst().prefix { $0 != value.first } : value, as: UTF8.self)
+        let isQuoted = value.begins(withOneOf: "\"'") && value.last == value.first
+        let text = String(decoding: isQuoted ? value.dropFirst().dropLast() : value, as: UTF8.self)
         if item.trimmed.begins(withOneOf: "&") {
             anchors["*" + String(decoding: item.trimmed.dropFirst().prefix { $0 > 32 }, as: UTF8.self)] = text
         }
@@ -104,6 +103,30 @@ extension ArraySlice<UInt8> {
     fileprivate var trimmed: Self { drop { $0 <= 32 }.dropLast(reversed().prefix { $0 <= 32 }.count) }
 
     fileprivate func begins(withOneOf marks: String) -> Bool { first.map(marks.utf8.contains) ?? false }
+
+    /// The indices of the bytes outside quoted texts. An apostrophe within a word opens none.
+    fileprivate var unquotedIndices: some Sequence<Int> {
+        sequence(state: (rest: indices.makeIterator(), quote: UInt8?.none)) { state -> Int? in
+            while let index = state.rest.next() {
+                let before = index > startIndex ? self[index - 1] : 32
+                if state.quote != nil {
+                    if self[index] == state.quote, before != UInt8(ascii: "\\") { state.quote = nil }
+                } else if self[index...].begins(withOneOf: "\"'"), " \t,:[{'".utf8.contains(before) {
+                    state.quote = self[index]
+                } else {
+                    return index
+                }
+            }
+            return nil
+        }
+    }
+
+    fileprivate var withoutComment: Self {
+        let mark = UInt8(ascii: "#")
+        guard contains(mark) else { return self }
+        let start = unquotedIndices.first { self[$0] == mark && ($0 == startIndex || self[$0 - 1] <= 32) }
+        return self[..<(start ?? endIndex)]
+    }
 
     /// Without the anchor, the tag and the header of a block scalar, as in `&task !!str >-`.
     fileprivate var withoutIndicators: Self {

@@ -145,9 +145,10 @@ struct HubRefs: Codable, Sendable {
         let versions = history.visible
         let aliases = versions.flatMap { version in version.aliases.map { (name: $0, commit: version.commit) } }
         let listings = history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }
-        let fetched = listings.sorted { $0.revision > $1.revision }.compactMap { version in
+        let revisions = listings.sorted { $0.revision > $1.revision }.compactMap { version in
             version.fetched?.revision.map { (name: Resolver.word(of: $0), commit: version.commit) }
-        }.filter { !$0.name.hasPrefix("refs/") && !$0.commit.hasPrefix($0.name) }
+        }
+        let fetched = revisions.filter { !$0.name.hasPrefix("refs/") && !$0.commit.hasPrefix($0.name) }
         let others =
             empty.sorted().map { (name: $0, commit: HubUploads.emptyCommit) }
             + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched)
@@ -156,7 +157,15 @@ struct HubRefs: Codable, Sendable {
         tags = refs(
             Resolver.tagPrefix,
             versions.map { ($0.tag, $0.commit) } + (upstream?.tags ?? []).map { ($0.name, $0.targetCommit) })
-        (converts, pullRequests) = (upstream?.converts ?? [], upstream?.pullRequests ?? [])
+        func kept(_ prefix: String) -> [Ref] {
+            refs(
+                prefix,
+                revisions.filter { $0.name.hasPrefix(prefix) }.map {
+                    (String($0.name.trimmingPrefix(prefix)), $0.commit)
+                })
+        }
+        converts = upstream.map { $0.converts ?? [] } ?? kept("refs/convert/")
+        pullRequests = upstream.map { $0.pullRequests ?? [] } ?? kept("refs/pr/")
     }
 }
 

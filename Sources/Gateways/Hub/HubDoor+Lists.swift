@@ -84,7 +84,11 @@ extension HubDoor {
             }
             if Self.isMain(named), isFull || !tags.isEmpty {
                 snapshot = try await self.snapshot(of: version.name, at: version.version, visit, as: caller)
-                snapshot.card = await card(of: snapshot, visit)
+                // A filter must not leave out a model only because its card is late.
+                snapshot.card =
+                    tags.isEmpty
+                    ? await card(of: snapshot, visit)
+                    : try await visit.inTime { [snapshot] in try await self.card(of: snapshot) }
             }
             let card = snapshot.card
             guard tags.allSatisfy({ card.tags.contains($0) || $0 == card.task || $0 == card.library }) else { continue }

@@ -220,7 +220,7 @@ struct HubDoor: Sendable {
         // Clients look for the files under the commit that they have asked for.
         if case let word = Resolver.word(of: revision), Catalog.isCommit(word) { snapshot.commit = word }
         let listings = history.versions.filter { $0.isPartial && $0.fetchedCommit == found.fetchedCommit }
-        snapshot.card = ModelCard(labels: listings.max { $0.revision < $1.revision }?.labels ?? [:])
+        snapshot.card = ModelCard(labels: listings.max { $0.revision < $1.revision }?.labels ?? found.labels)
         return snapshot
     }
 
@@ -230,16 +230,19 @@ struct HubDoor: Sendable {
 
     /// What the model is for, as far as that can be read in time.
     func card(of snapshot: HubSnapshot, _ visit: Visit) async -> ModelCard {
-        await visit.extra("the task of a model") {
-            // More files of a fetched commit may come.
-            guard let version = snapshot.version, !version.isFetched else { return try await ModelCard(of: snapshot) }
-            let job = try cards.job("\(version.name) \(version.root)") { outcome in
-                if case .success = outcome { Limits.cardTime } else { .zero }
-            } work: {
-                try await ModelCard(of: snapshot)
-            }
-            return try await job.value() ?? snapshot.card
-        } ?? snapshot.card
+        await visit.extra("the task of a model") { try await card(of: snapshot) } ?? snapshot.card
+    }
+
+    func card(of snapshot: HubSnapshot) async throws -> ModelCard {
+        // More files of a fetched commit may come.
+        guard let version = snapshot.version, !version.isFetched else { return try await ModelCard(of: snapshot) }
+        let job = try cards.job("\(version.name) \(version.root) \(version.revision)") { outcome in
+            if case .success = outcome { Limits.cardTime } else { .zero }
+        } work: {
+            try await ModelCard(of: snapshot)
+        }
+        guard let card = try await job.value() else { throw CancellationError() }
+        return card
     }
 
     // MARK: Refusals

@@ -56,7 +56,7 @@ extension HubSnapshot {
             commit: model.version.commit, milliseconds: model.version.publishedMilliseconds,
             files: files,
             open: { file, range in ByteSource(try model.bytes(of: file.path, in: range)) },
-            message: model.version.message, version: model.version)
+            message: model.version.message, version: model.version, card: ModelCard(labels: model.version.labels))
     }
 }
 

@@ -8,6 +8,10 @@ struct ModelCard: Sendable, Equatable {
 
     /// The tags of a listing stand in so many labels, with commas between them.
     private static let tagLabels = (1...8).map { "hf-tags-\($0)" }
+    /// The fields of the front matter that become tags, each with its prefix.
+    private static let tagFields: KeyValuePairs = [
+        "tags": "", "language": "", "datasets": "dataset:", "base_model": "base_model:", "license": "license:",
+    ]
 }
 
 extension ModelCard {
@@ -35,14 +39,18 @@ extension ModelCard {
         return labels.filter { fits($1) }
     }
 
+    /// The labels of a whole version, which its copies keep. The tags would leave too few labels for users.
+    var lastingLabels: [String: String] { ModelCard(task: task, library: library).labels }
+
     /// The card of a snapshot: the upstream's word, or else the front matter of `README.md`, or else `config.json`.
     init(of snapshot: HubSnapshot) async throws {
         self = snapshot.card
-        guard task == nil || library == nil else { return }
+        guard task == nil || library == nil || tags.isEmpty else { return }
         let text = try await snapshot.peek(at: "README.md") ?? ByteBuffer()
         let matter = try await offThePool { FrontMatter(Array(buffer: text)) }
         let isCut = matter?.isClosed == false && text.readableBytes == Limits.cardBytesMax
         let fields = matter.flatMap { $0.isClosed || isCut ? $0.fields : nil } ?? [:]
+        let isUnread = text.readableBytes == 0 && snapshot.files.file(at: "README.md")?.bytes ?? 0 > 0
         let stated = fields["pipeline_tag"]?.first
         if stated?.allSatisfy({ $0.isLetter || $0.isNumber || "-_".contains($0) }) == true { task = task ?? stated }
         library = library ?? fields["library_name"]?.first
@@ -50,14 +58,16 @@ extension ModelCard {
         if task == nil || library == nil, let json = try await snapshot.peek(at: "config.json"),
             let found = try await offThePool({ ModelConfiguration.read(json) })
         {
-            // No guess may replace a task that the card states, even if that one cannot be read.
-            if stated == nil, !isCut { task = task ?? found.task(tags: tags + (fields["tags"] ?? [])) }
+            // No guess may replace a task that the card may state.
+            if stated == nil, !isCut, !isUnread, fields["<<"] == nil {
+                task = task ?? found.task(tags: tags + (fields["tags"] ?? []))
+            }
             library = library ?? "transformers"
         }
         guard tags.isEmpty else { return }
         var seen: Set<String> = []
-        let licenses = (fields["license"] ?? []).map { "license:\($0)" }
-        tags = ([library, task].compactMap(\.self) + (fields["tags"] ?? []) + licenses).filter {
+        let named = Self.tagFields.flatMap { field, prefix in (fields[field] ?? []).map { prefix + $0 } }
+        tags = ([library, task].compactMap(\.self) + named).filter {
             seen.insert($0).inserted
         }
     }

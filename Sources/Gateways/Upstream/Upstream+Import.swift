@@ -103,6 +103,14 @@ extension Upstream {
     public func files(
         of name: String, at revision: String = "main", where isWanted: (String) -> Bool = { _ in true }
     ) async throws(HoldfastError) -> (commit: String, files: [FileSource]) {
+        let found = try await labelledFiles(of: name, at: revision, where: isWanted)
+        return (found.commit, found.files)
+    }
+
+    /// The same, with the labels that keep the upstream's commit and task.
+    package func labelledFiles(of name: String, at revision: String, where isWanted: (String) -> Bool)
+        async throws(HoldfastError) -> (commit: String, files: [FileSource], labels: [String: String])
+    {
         let revision = Resolver.spelling(of: revision)
         return try await importing(name, at: revision) { upstream in
             let commit = try await upstream.commit(of: name, at: revision)
@@ -113,7 +121,7 @@ extension Upstream {
                         .resumable()
                 }
             }
-            return (listing.commit, sources)
+            return (listing.commit, sources, commit.card.lastingLabels.merging(["hf-commit": listing.commit]) { $1 })
         }
     }
 

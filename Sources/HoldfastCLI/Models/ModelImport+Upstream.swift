@@ -47,9 +47,9 @@ extension ModelImport {
                     return patterns.wants(path)
                 }
                 if let reference {
-                    let found = try await hub.files(of: name, at: revision, where: wants)
+                    let found = try await hub.labelledFiles(of: name, at: revision, where: wants)
                     let options = PushOptions(
-                        version: reference.version, message: Upstream.message, labels: ["hf-commit": found.commit])
+                        version: reference.version, message: Upstream.message, labels: found.labels)
                     report(
                         try await Progress.showing("import \(name)", json: global.json) { progress in
                             try await store.push(

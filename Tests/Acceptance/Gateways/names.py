@@ -232,7 +232,16 @@ def test_the_refs_and_the_task_are_those_of_the_upstream(world):
     same(refs("tags"), {"refs/tags/v1": commits["main"]}, "the tags are")
     same(refs("pullRequests", "?include_prs=1"), {"refs/pr/7": commits["refs/pr/7"]}, "the pull requests are")
     load(door, NAME)
+    load(door, NAME, "refs/pr/7")
+    store("model", "import", f"hf://{NAME}", "--as", "imported", "--upstream", hub.url)
+    store("model", "copy", NAME, "copied")
+    for name in ("imported", "copied"):
+        same(door.get(f"/api/models/{name}").json.get("pipeline_tag"), "fill-mask", f"the task of {name} is")
+    hub.commit("org/unread", {"README.md": b"---", "config.json": b'{"architectures": ["BertModel"]}'})
+    door.get("/org/unread/resolve/main/config.json")
+    same(door.get("/api/models/org/unread").json.get("pipeline_tag"), None, "without its card, the task is")
     hub.stop()
+    same(refs("pullRequests", "?include_prs=1"), {"refs/pr/7": commits["refs/pr/7"]}, "the kept pull requests are")
     same(refs("branches"), {"refs/heads/main": commits["main"]}, "without the upstream, the branches are")
     info = door.get(f"/api/models/{NAME}").json
     same({key: info.get(key) for key in card}, card, "the card is")
