@@ -135,7 +135,10 @@ struct HubRefs: Codable, Sendable {
     var pullRequests: [Ref]?
 
     /// - Parameter upstream: without it, each revision that was fetched stands as a branch.
-    init(main: String?, _ history: History, empty: Set<String>, upstream: HubRefs?) {
+    init(
+        main: String?, _ history: History, empty: Set<String>, upstream: HubRefs?,
+        revisions: [(name: String, commit: String)]
+    ) {
         func refs(_ prefix: String, _ all: [(name: String, commit: String)]) -> [Ref] {
             var seen: Set<String> = []
             return all.filter { seen.insert($0.name).inserted }.map {
@@ -144,10 +147,6 @@ struct HubRefs: Codable, Sendable {
         }
         let versions = history.visible
         let aliases = versions.flatMap { version in version.aliases.map { (name: $0, commit: version.commit) } }
-        let listings = history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }
-        let revisions = listings.sorted { $0.revision > $1.revision }.compactMap { version in
-            version.fetched?.revision.map { (name: Resolver.word(of: $0), commit: version.commit) }
-        }
         let fetched = revisions.filter { !$0.name.hasPrefix("refs/") && !$0.commit.hasPrefix($0.name) }
         let others =
             empty.sorted().map { (name: $0, commit: HubUploads.emptyCommit) }

@@ -46,12 +46,14 @@ extension HubDoor {
         }
         return try await visit.inTime {
             guard let own = try await catalog.history(of: name, as: caller) else { throw Refusal.noModel(name) }
-            let history = try await pullThrough.sharedHistory(for: own) ?? own
+            let shared = try await pullThrough.sharedHistory(for: own)
+            let (history, reader) = shared.map { ($0, pullThrough.store) } ?? (own, caller)
             if history.versions.allSatisfy(\.isDeleted) { _ = try main.get() }
             let theirs = try await pullThrough.refs(
                 in: history, withPullRequests: visit.query.isOn("include_prs"))
             let empty = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
-            return try .json(HubRefs(main: try? main.get(), history, empty: empty, upstream: theirs))
+            let kept = theirs == nil ? try await pullThrough.keptRevisions(in: history, for: reader) : []
+            return try .json(HubRefs(main: try? main.get(), history, empty: empty, upstream: theirs, revisions: kept))
         }
     }
 

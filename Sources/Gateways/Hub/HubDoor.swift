@@ -219,8 +219,7 @@ struct HubDoor: Sendable {
         var snapshot = try await catalog.snapshot(of: found, as: caller)
         // Clients look for the files under the commit that they have asked for.
         if case let word = Resolver.word(of: revision), Catalog.isCommit(word) { snapshot.commit = word }
-        let listings = history.versions.filter { $0.isPartial && $0.fetchedCommit == found.fetchedCommit }
-        snapshot.card = ModelCard(labels: listings.max { $0.revision < $1.revision }?.labels ?? found.labels)
+        snapshot.card = ModelCard(of: found.fetchedCommit, among: history.versions) ?? snapshot.card
         return snapshot
     }
 

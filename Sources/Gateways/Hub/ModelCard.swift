@@ -1,3 +1,4 @@
+internal import Holdfast
 internal import NIOCore
 
 /// What a model is for. `pipeline(model:)` of transformers needs both the task and the library.
@@ -19,6 +20,13 @@ extension ModelCard {
     init(labels: [String: String]) {
         let tags = Self.tagLabels.compactMap { labels[$0] }.flatMap { $0.split(separator: ",") }
         self.init(task: labels["hf-task"], library: labels["hf-library"], tags: tags.map(String.init))
+    }
+
+    /// What the newest listing of a fetched commit says; nil if there is none.
+    init?(of commit: String?, among versions: [ModelVersion]) {
+        let listings = versions.filter { $0.fetched?.revision != nil && $0.fetchedCommit == commit }
+        guard let newest = listings.max(by: { $0.revision < $1.revision }) else { return nil }
+        self.init(labels: newest.labels)
     }
 
     /// The labels of a listing. Values that do not fit a label are left out.

@@ -258,12 +258,13 @@ struct FetchedModel: Sendable {
                 .preconditionFailed, "Somebody has pushed \(name) in another letter case, so it is not fetched.")
         }
         // From feature version 5, the publish checks this too.
-        guard let listed = try await self.listing(of: listing.commit) else {
+        guard try await self.listing(of: listing.commit) != nil else {
             throw HoldfastError(.preconditionFailed, "Somebody has deleted \(name)@\(listing.commit) during its fetch.")
         }
+        let card = ModelCard(of: listing.commit, among: try await catalog.everyVersion(of: name, as: store))
         do {
             var options = options(word, Upstream.message, listing)
-            options.labels.merge(ModelCard(labels: listed.labels).lastingLabels) { $1 }
+            options.labels.merge(card?.lastingLabels ?? [:]) { $1 }
             options.needsListing = true
             return try await store.push(sources, as: name, options: options)
         } catch {

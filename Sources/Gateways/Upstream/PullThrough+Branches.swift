@@ -205,6 +205,25 @@ extension PullThrough {
 
     // MARK: Without the upstream
 
+    /// Each branch, tag or pull request that was fetched, with the commit that it serves. The newest stands first.
+    func keptRevisions(in history: History, for caller: Store) async throws -> [(name: String, commit: String)] {
+        let listings =
+            history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }.sorted { $0.revision > $1.revision }
+        let all = listings.compactMap { version in version.fetched?.revision.map { (name: $0, commit: version.commit) }
+        }
+        var counts = Dictionary(all.map { (Resolver.word(of: $0.name), 1) }, uniquingKeysWith: +)
+        var found: [(name: String, commit: String)] = []
+        for (revision, newest) in all {
+            guard let count = counts.removeValue(forKey: Resolver.word(of: revision)) else { continue }
+            var served: ModelVersion?
+            if count > 1, case .upstream(let kept) = history.meaning(of: revision) {
+                served = try await servable(kept, in: history, for: caller)
+            }
+            found.append((Resolver.word(of: revision), served?.commit ?? newest))
+        }
+        return found
+    }
+
     /// Keeps (5).
     private func servable(_ kept: [ModelVersion], in history: History, for caller: Store) async throws -> ModelVersion?
     {

@@ -233,6 +233,8 @@ def test_the_refs_and_the_task_are_those_of_the_upstream(world):
     same(refs("pullRequests", "?include_prs=1"), {"refs/pr/7": commits["refs/pr/7"]}, "the pull requests are")
     load(door, NAME)
     load(door, NAME, "refs/pr/7")
+    hub.commit(NAME, model("later"), branch="refs/pr/7")
+    load(gateway(store, hub), NAME, "refs/pr/7", ["config.json"])
     store("model", "import", f"hf://{NAME}", "--as", "imported", "--upstream", hub.url)
     store("model", "copy", NAME, "copied")
     for name in ("imported", "copied"):
