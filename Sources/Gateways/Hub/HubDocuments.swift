@@ -134,10 +134,10 @@ struct HubRefs: Codable, Sendable {
     var converts: [Ref]?
     var pullRequests: [Ref]?
 
-    /// - Parameter upstream: without it, each revision that was fetched stands as a branch.
+    /// - Parameter kept: without the upstream, the refs that were fetched.
     init(
         main: String?, _ history: History, empty: Set<String>, upstream: HubRefs?,
-        revisions: [(name: String, commit: String)]
+        kept: [(name: String, commit: String)]
     ) {
         func refs(_ prefix: String, _ all: [(name: String, commit: String)]) -> [Ref] {
             var seen: Set<String> = []
@@ -147,24 +147,18 @@ struct HubRefs: Codable, Sendable {
         }
         let versions = history.visible
         let aliases = versions.flatMap { version in version.aliases.map { (name: $0, commit: version.commit) } }
-        let fetched = revisions.filter { !$0.name.hasPrefix("refs/") && !$0.commit.hasPrefix($0.name) }
+        func fetched(_ prefix: String) -> [(name: String, commit: String)] {
+            kept.filter { $0.name.hasPrefix(prefix) }.map { (String($0.name.trimmingPrefix(prefix)), $0.commit) }
+        }
+        let theirTags = upstream?.tags.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched(Resolver.tagPrefix)
         let others =
             empty.sorted().map { (name: $0, commit: HubUploads.emptyCommit) }
-            + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched)
+            + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched(Resolver.branchPrefix))
         let first: [(name: String, commit: String)] = main.map { [(Resolver.main, $0)] } ?? []
         branches = refs(Resolver.branchPrefix, first + aliases.sorted { $0.name < $1.name } + others)
-        tags = refs(
-            Resolver.tagPrefix,
-            versions.map { ($0.tag, $0.commit) } + (upstream?.tags ?? []).map { ($0.name, $0.targetCommit) })
-        func kept(_ prefix: String) -> [Ref] {
-            refs(
-                prefix,
-                revisions.filter { $0.name.hasPrefix(prefix) }.map {
-                    (String($0.name.trimmingPrefix(prefix)), $0.commit)
-                })
-        }
-        converts = upstream.map { $0.converts ?? [] } ?? kept("refs/convert/")
-        pullRequests = upstream.map { $0.pullRequests ?? [] } ?? kept("refs/pr/")
+        tags = refs(Resolver.tagPrefix, versions.map { (name: $0.tag, commit: $0.commit) } + theirTags)
+        converts = upstream?.converts ?? refs("refs/convert/", fetched("refs/convert/"))
+        pullRequests = upstream?.pullRequests ?? refs("refs/pr/", fetched("refs/pr/"))
     }
 }
 

@@ -52,8 +52,8 @@ extension HubDoor {
             let theirs = try await pullThrough.refs(
                 in: history, withPullRequests: visit.query.isOn("include_prs"))
             let empty = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
-            let kept = theirs == nil ? try await pullThrough.keptRevisions(in: history, for: reader) : []
-            return try .json(HubRefs(main: try? main.get(), history, empty: empty, upstream: theirs, revisions: kept))
+            let kept = theirs == nil ? try await pullThrough.keptRefs(in: history, for: reader) : []
+            return try .json(HubRefs(main: try? main.get(), history, empty: empty, upstream: theirs, kept: kept))
         }
     }
 

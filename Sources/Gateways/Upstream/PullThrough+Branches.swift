@@ -205,23 +205,25 @@ extension PullThrough {
 
     // MARK: Without the upstream
 
-    /// Each branch, tag or pull request that was fetched, with the commit that it serves. The newest stands first.
-    func keptRevisions(in history: History, for caller: Store) async throws -> [(name: String, commit: String)] {
-        let listings =
-            history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }.sorted { $0.revision > $1.revision }
-        let all = listings.compactMap { version in version.fetched?.revision.map { (name: $0, commit: version.commit) }
+    /// The full name of each branch, tag or pull request that was fetched, with the commit that this name serves.
+    func keptRefs(in history: History, for caller: Store) async throws -> [(name: String, commit: String)] {
+        let listings = history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }
+        let all = listings.compactMap { version -> (name: String, commit: String)? in
+            guard let revision = version.fetched?.revision, !version.commit.hasPrefix(revision) else { return nil }
+            return (revision.hasPrefix("refs/") ? revision : Resolver.branchPrefix + revision, version.commit)
         }
-        var counts = Dictionary(all.map { (Resolver.word(of: $0.name), 1) }, uniquingKeysWith: +)
         var found: [(name: String, commit: String)] = []
-        for (revision, newest) in all {
-            guard let count = counts.removeValue(forKey: Resolver.word(of: revision)) else { continue }
-            var served: ModelVersion?
-            if count > 1, case .upstream(let kept) = history.meaning(of: revision) {
-                served = try await servable(kept, in: history, for: caller)
+        for group in Dictionary(grouping: all, by: { Resolver.word(of: $0.name) }).values {
+            // A model may have thousands of branches, and most have one listing.
+            if group.count == 1 { found += group }
+            for name in Set(group.map(\.name)) where group.count > 1 {
+                guard case .upstream(let kept) = history.meaning(of: name),
+                    let served = try await servable(kept, in: history, for: caller)
+                else { continue }
+                found.append((name, served.commit))
             }
-            found.append((Resolver.word(of: revision), served?.commit ?? newest))
         }
-        return found
+        return found.sorted { $0.name < $1.name }
     }
 
     /// Keeps (5).

@@ -249,6 +249,21 @@ def test_the_refs_and_the_task_are_those_of_the_upstream(world):
     same({key: info.get(key) for key in card}, card, "the card is")
 
 
+def test_each_ref_that_a_node_lists_serves_the_listed_commit(world):
+    hub, site = FakeHub(world), world.site()
+    first, second = (hub.commit(NAME, model(word), branch=word) for word in ("main", "v1"))
+    hub.tags[NAME, "v1"] = hub.tags[NAME, "v2"] = first
+    door, node = gateway(site, hub), node_door(site)
+    wanted = {"refs/heads/v1": second, "refs/tags/v1": first, "refs/tags/v2": first}
+    for revision in [*wanted, "v2"]:
+        load(door, NAME, revision)
+    refs = node.get(f"/api/models/{NAME}/refs").json
+    listed = {each["ref"]: each["targetCommit"] for each in refs["branches"] + refs["tags"]}
+    same({ref: listed.get(ref) for ref in wanted}, wanted, "the refs are")
+    same({ref: node.get(f"/api/models/{NAME}/revision/{quoted(ref)}").json["sha"] for ref in listed}, listed,
+         "they serve")
+
+
 def test_every_spelling_of_a_revision_loads_without_the_upstream(world):
     """At a gateway and at a node. A proxy may have decoded the slashes of a pull request."""
     hub, site, files, proposed = FakeHub(world), world.site(), model("main"), model("proposed")
