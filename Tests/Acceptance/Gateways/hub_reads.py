@@ -258,7 +258,8 @@ def test_no_guess_replaces_the_task_of_a_long_or_unusual_card(world):
     for number, (matter, encoding, task) in enumerate([
             (f"model-index:\n{result * 1100}{stated}", "utf-8", "fill-mask"), (stated, "utf-16", "fill-mask"),
             (f"model-index:\n{result * 4200}{stated}", "utf-8", None), ("pipeline_tag: *lost\n", "utf-8", None),
-            (f"x: &x\n  {stated}<<: *x\n", "utf-8", None), ("language: de\ndatasets: [x]\n", "utf-8", "text-generation")]):
+            (f"x: &x\n  {stated}<<: *x\n", "utf-8", None),
+            ("language: de\ndatasets: [x]\n", "utf-8", "text-generation")]):
         commit_to(door, f"m{number}", config, inline("README.md", f"---\n{matter}---\n".encode(encoding)))
         same(door.get(f"/api/models/m{number}").json.get("pipeline_tag"), task, f"the task of card {number} is")
     same([each["id"] for each in door.get("/api/models?filter=de&filter=dataset:x").json], ["m5"], "the tags find")
