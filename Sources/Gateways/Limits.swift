@@ -35,9 +35,9 @@ enum Limits {
     static let extrasTime = Duration.seconds(3)
     /// What was computed from the files of a version is remembered for so long.
     static let cardTime = Duration.seconds(3_600)
-    /// So many bytes are read of a model card and of a configuration. Evaluation results and labels make them long.
+    /// The read limit for a model card or a `config.json`. Evaluation results and labels make them long.
     static let cardBytesMax: UInt64 = 4 << 20
-    /// So many bytes are read of the header of a GGUF file.
+    /// The read limit for a GGUF header.
     static let peekedBytesMax: UInt64 = 256 << 10
     /// The models on one page of the Hub's list.
     static let modelsPageMax = 1_000

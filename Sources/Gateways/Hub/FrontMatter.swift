@@ -1,4 +1,4 @@
-/// The YAML between the first two lines of `---` in a model card. Only top-level texts and lists of texts are read.
+/// Parses the YAML front matter of a model card. It reads only top-level strings and lists of strings.
 struct FrontMatter {
     private typealias Bytes = ArraySlice<UInt8>
 
@@ -8,7 +8,7 @@ struct FrontMatter {
     private(set) var isClosed = false
     private var anchors: [String: String] = [:]
 
-    /// The most fields that are read, and the most lines or items of one. Evaluation results may have far more.
+    /// Limits the number of fields, and the lines or items in each. Evaluation results can be much longer.
     private static let itemsMax = 1_000
 
     /// Nil unless the card begins with a line of `---`.
@@ -56,7 +56,7 @@ struct FrontMatter {
         }
     }
 
-    /// What stands between the commas of `[…]` or `{…}`.
+    /// Splits `[…]` or `{…}` at its top-level commas.
     private static func flowItems(of value: Bytes) -> [Bytes] {
         var (items, start, depth) = ([Bytes](), value.startIndex + 1, 0)
         for index in value.unquotedIndices where items.count < itemsMax {
@@ -104,7 +104,7 @@ extension ArraySlice<UInt8> {
 
     fileprivate func begins(withOneOf marks: String) -> Bool { first.map(marks.utf8.contains) ?? false }
 
-    /// The indices of the bytes outside quoted texts. An apostrophe within a word opens none.
+    /// The indices of the bytes outside quotes. An apostrophe inside a word is not a quote.
     fileprivate var unquotedIndices: some Sequence<Int> {
         sequence(state: (rest: indices.makeIterator(), quote: UInt8?.none)) { state -> Int? in
             while let index = state.rest.next() {
@@ -128,7 +128,7 @@ extension ArraySlice<UInt8> {
         return self[..<(start ?? endIndex)]
     }
 
-    /// Without the anchor, the tag and the header of a block scalar, as in `&task !!str >-`.
+    /// Strips a leading anchor, tag and block scalar header, such as `&task !!str >-`.
     fileprivate var withoutIndicators: Self {
         var rest = trimmed
         while rest.begins(withOneOf: "&!>|") { rest = rest.drop { $0 > 32 }.trimmed }

@@ -22,7 +22,7 @@ extension ModelCard {
         self.init(task: labels["hf-task"], library: labels["hf-library"], tags: tags.map(String.init))
     }
 
-    /// What the newest listing of a fetched commit says; nil if there is none.
+    /// Reads the card from the newest listing of a fetched commit; nil if there is none.
     init?(of commit: String?, among versions: [ModelVersion]) {
         let listings = versions.filter { $0.fetched?.revision != nil && $0.fetchedCommit == commit }
         guard let newest = listings.max(by: { $0.revision < $1.revision }) else { return nil }
@@ -66,7 +66,7 @@ extension ModelCard {
         if task == nil || library == nil, let json = try await snapshot.peek(at: "config.json"),
             let found = try await offThePool({ ModelConfiguration.read(json) })
         {
-            // No guess may replace a task that the card may state.
+            // Guess only if the card is known to state no task.
             if stated == nil, !isCut, !isUnread, fields["<<"] == nil {
                 task = task ?? found.task(tags: tags + (fields["tags"] ?? []))
             }

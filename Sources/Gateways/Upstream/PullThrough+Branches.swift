@@ -205,7 +205,7 @@ extension PullThrough {
 
     // MARK: Without the upstream
 
-    /// The full name of each branch, tag or pull request that was fetched, with the commit that this name serves.
+    /// Lists the fetched branches, tags and pull requests by full name, with the commit that each serves.
     func keptRefs(in history: History, for caller: Store) async throws -> [(name: String, commit: String)] {
         let listings = history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }
         let all = listings.compactMap { version -> (name: String, commit: String)? in
@@ -214,7 +214,7 @@ extension PullThrough {
         }
         var found: [(name: String, commit: String)] = []
         for group in Dictionary(grouping: all, by: { Resolver.word(of: $0.name) }).values {
-            // A model may have thousands of branches, and most have one listing.
+            // A ref with one listing needs no lookup. That matters with thousands of branches.
             if group.count == 1 { found += group }
             for name in Set(group.map(\.name)) where group.count > 1 {
                 guard case .upstream(let kept) = history.meaning(of: name),
