@@ -4,8 +4,8 @@
     Cluster/real_clients.py SET/PROGRAM        such as hf/hf or conda/rclone
 
 Each set is installed once, into ~/.cache/holdfast/clients/SET: the Python sets from PyPI, or from the mirror
-that pip uses, and the set `conda` by micromamba from conda-forge. PyTorch is always a build without CUDA.
-HOLDFAST_CLIENTS names a directory that has some sets ready.
+that pip uses, and the sets `conda` and `minio` by micromamba from conda-forge.
+PyTorch is always a build without CUDA. HOLDFAST_CLIENTS names a directory that has some sets ready.
 """
 
 import concurrent.futures
@@ -40,7 +40,10 @@ SETS = {
     "hub036": ["huggingface_hub==0.36.2", XET],
     "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*",
               "kubernetes-client=1.34.3"],
+    # Cluster/bench --transfers compares with these.
+    "minio": ["minio-server=2025.01.20.14.49.07", "s5cmd=2.3.0"],
 }
+CONDA_SETS = ("conda", "minio")
 # Each example of Cluster/examples pins its own packages.
 SETS |= {f"example-{file.parent.name}": re.sub("#.*", "", file.read_text()).split()
          for file in sorted(pathlib.Path(__file__).resolve().parent.glob("examples/*/requirements.txt"))}
@@ -93,7 +96,7 @@ def from_pypi(place: pathlib.Path, *packages: str) -> None:
 
 
 def install(name: str, place: pathlib.Path) -> None:
-    if name == "conda":
+    if name in CONDA_SETS:
         from_conda_forge(place, *SETS[name])
         return
     if name == "uv":
@@ -123,9 +126,9 @@ def provide(name: str) -> pathlib.Path | str:
     with open(place.with_suffix(".lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         # The link to Python breaks when that Python is removed.
-        if stamp.exists() and stamp.read_text() == wanted and (name == "conda" or (place / "bin/python").exists()):
+        if stamp.exists() and stamp.read_text() == wanted and (name in CONDA_SETS or (place / "bin/python").exists()):
             return place
-        source = "conda-forge" if name == "conda" else "PyPI"
+        source = "conda-forge" if name in CONDA_SETS else "PyPI"
         print(f"Installing {wanted} from {source} into {place}.", file=sys.stderr, flush=True)
         try:
             install(name, place)

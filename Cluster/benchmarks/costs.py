@@ -1,4 +1,4 @@
-"""Timed pushes and pulls: what weight-figures and bucket-figures share. Imported, never run."""
+"""Timed pushes and pulls: what the figures of weights, buckets and transfers share. Imported, never run."""
 
 import contextlib
 import filecmp
@@ -80,11 +80,12 @@ def workplace(program: str, directory: Path) -> Iterator[Path]:
 
 
 @contextlib.contextmanager
-def new_cluster(name: str, *options: str, members: int = 3, link: Link | None = None) -> Iterator[Cluster]:
+def new_cluster(name: str, *options: str, members: int = 3, link: Link | None = None,
+                host: str = "127.0.0.1") -> Iterator[Cluster]:
     """Its nodes start with these options of `serve`."""
     with (tempfile.TemporaryDirectory() as folder,
           contextlib.closing(Cluster(os.environ["HOLDFAST_PROGRAM"], Path(folder), arguments=options)) as cluster):
         cluster.command_seconds = 3600
-        cluster.format(members, name, link=link)
-        cluster.start_all()
+        cluster.format(members, name, host, link)
+        cluster.start_all("--timeout", 60)
         yield cluster
