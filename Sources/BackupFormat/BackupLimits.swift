@@ -36,6 +36,8 @@ package enum BackupLimits {
     static let listingShare = 50
     /// Requests to a store that are under way at once.
     package static let window = 8
+    /// The window of a backup or a restore, in chunks.
+    package static let copyChunks = window...16
     /// After each write of the node, its backups use only one thread for this long.
     static let quietWait = TimeAmount.milliseconds(100)
     /// How often an object is sent, or read, before the store counts as failed.

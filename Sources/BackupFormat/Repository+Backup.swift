@@ -74,7 +74,8 @@ extension Repository {
 
         progress.begin(layout.uploads.count)
         try await ChunkCopy<BackupLayout.Upload>(
-            window: BackupLimits.window, rate: rate, id: { $0.reference.hash },
+            window: TransferWindow(chunks: BackupLimits.copyChunks), rate: rate,
+            id: { $0.reference.hash }, length: { await draft.source.length(of: $0.reference.hash) },
             read: { (upload) throws(HoldfastError) in
                 if let bytes = upload.bytes { return bytes }
                 return try await draft.read(upload.reference.hash)

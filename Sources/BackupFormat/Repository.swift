@@ -265,9 +265,15 @@ package protocol BackupReader: Sendable {
     /// The bytes of an object, or the body of a piece of the archive. The caller checks the hash of an object.
     /// Throws `notFound` or `corrupted` if the repository has no good copy.
     func read(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer
+    /// The size of an object, if that is known without a request.
+    func storedBytes(of name: String) -> Int?
 }
 
 extension Repository: BackupReader {
+    package func storedBytes(of name: String) -> Int? {
+        memory.withLock { $0.inventory.copies(like: name) }.map { Int(clamping: $0.bytes) }.max()
+    }
+
     package func read(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer {
         var failure = HoldfastError(.notFound, "The object \(name) is missing from the repository.")
         for isSecondLook in [false, true] {
@@ -349,6 +355,8 @@ extension Repository: BackupReader {
 }
 
 extension BackupReader {
+    package func storedBytes(of name: String) -> Int? { nil }
+
     /// An object that describes others, checked against its hash.
     func object(_ reference: ObjectReference) async throws(HoldfastError) -> ByteBuffer {
         let bytes = try await read(reference.name, bytesMax: BackupLimits.largeBytesMax)

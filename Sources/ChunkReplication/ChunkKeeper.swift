@@ -31,8 +31,8 @@ package final class ChunkKeeper: Sendable {
     package let commands: any CommandPlane
     package let counters = ChunkCounters()
     let pins = ReaderPins()
-    let packings = Packings()
-    /// Hash, write and fsync.
+    package let packings: Packings
+    /// Pack, write and fsync.
     let writers: WorkThreads
     /// Rows, stat, open, read, unlink.
     package let readers: WorkThreads
@@ -55,7 +55,13 @@ package final class ChunkKeeper: Sendable {
         bucket: (any BucketPlane)? = nil
     ) {
         self.bucket = bucket
-        self.roomRefusal = roomRefusal
+        let files = DeltaFiles(store: store) { roomRefusal($0) == nil }
+        packings = Packings(files: files)
+        self.roomRefusal = { bytes in
+            guard roomRefusal(bytes) != nil else { return nil }
+            files.clear()
+            return roomRefusal(bytes)
+        }
         self.form = form
         self.store = store
         self.commands = commands
@@ -116,8 +122,12 @@ package final class ChunkKeeper: Sendable {
     ) async throws(HoldfastError) -> Gate {
         try await takeBudget(bytes.readableBytes)
         defer { budget.give(bytes.readableBytes) }
+        @Sendable func isNamed() throws(HoldfastError) -> Bool { try names(upload, ordinal: ordinal, id: id) }
+        guard try await writers.run(isNamed) else { return .notNamed }
+        // The store refuses wrong bytes.
+        let isVerified = isVerified ? true : await HashLanes.shared.digest(of: bytes, mayWait: true) == id
         return try await writers.run { () throws(HoldfastError) in
-            guard try self.names(upload, ordinal: ordinal, id: id) else { return Gate.notNamed }
+            guard try isNamed() else { return Gate.notNamed }
             if try self.write(id, bytes, isVerified: isVerified) {
                 self.counters.count {
                     $0.acceptedChunks += 1
@@ -130,7 +140,7 @@ package final class ChunkKeeper: Sendable {
 
     /// Throws `invalidArgument` if the bytes are not those of the name.
     package func check(_ bytes: ByteBuffer, against id: ChunkID) async throws(HoldfastError) {
-        let found = try await writers.run { () throws(HoldfastError) in SHA256.digest(of: bytes) }
+        let found = await HashLanes.shared.digest(of: bytes, mayWait: true)
         if found != id { throw refuseDamaged(id) }
     }
 
@@ -143,19 +153,13 @@ package final class ChunkKeeper: Sendable {
     ///
     /// - Parameter direct: nil if the other members will fetch the chunks from here, and so from the page cache.
     package func fetching(
-        direct: DirectWriter? = nil, _ read: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer
+        direct: DirectWriter? = nil, window: TransferWindow = TransferWindow(chunks: ChunkLimits.peerChunks),
+        _ read: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer
     ) -> ChunkCopy<ChunkID> {
         ChunkCopy(
-            window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax, id: { $0 }, read: read,
+            window: window, id: { $0 }, read: read,
             doubt: { (id) throws(HoldfastError) in throw self.refuseDamaged(id) },
-            write: { (id, bytes) throws(HoldfastError) in try await self.keep(fetched: id, bytes, direct: direct) },
-            hash: { (bytes) throws(HoldfastError) in
-                try await self.writers.run { () throws(HoldfastError) in
-                    let begun = NIODeadline.now()
-                    defer { self.countWriting(since: begun) }
-                    return SHA256.digest(of: bytes)
-                }
-            })
+            write: { (id, bytes) throws(HoldfastError) in try await self.keep(fetched: id, bytes, direct: direct) })
     }
 
     /// Writes a chunk whose bytes were checked against its name.
@@ -282,6 +286,18 @@ package final class ChunkKeeper: Sendable {
         return try verify(id) ? size : nil
     }
 
+    /// The raw length of each chunk, from its file or its row in the bucket. It only sizes a window, so a failure gives
+    /// nil, and the read that follows reports it.
+    package func lengths(of ids: [ChunkID]) async -> [Int?] {
+        let found = try? await readers.run { [self] () throws(HoldfastError) in
+            ids.map { id -> Int? in
+                if let count = try? store.rawSize(id) { return count }
+                return (try? bucketRows { try $0.row(of: id, in: $1) }).map { Int(clamping: $0.rawBytes) }
+            }
+        }
+        return found ?? ids.map { _ in nil }
+    }
+
     /// Whether an open upload, or a version that is live or above the feed floor, names the chunk here. Blocks.
     ///
     /// - Parameter ignored: the numbers of uploads that do not count.
@@ -370,6 +386,7 @@ package final class ChunkKeeper: Sendable {
                 let use = try Self.asking({ () throws(ChunkError) in try store.use(of: id) }), use.time == time
             else { return false }
             if try Self.asking({ () throws(ChunkError) in try store.removeUnlessMapped(id) }) {
+                packings.forget(id)
                 counters.count { $0.evictedBytes += UInt64(use.bytes) }
             } else {
                 store.noteUse(of: id)

@@ -65,6 +65,7 @@ package protocol PeerPlane: Sendable {
     func ask(_ node: NodeID, _ request: ChunkRequest, deadline: NIODeadline) async throws(HoldfastError) -> ChunkAnswer
     /// Sends a chunk message without an answer; dropped where the peer cannot be reached.
     func tell(_ node: NodeID, _ request: ChunkRequest)
-    /// Reads a chunk's raw bytes from a peer over its bulk connection. Not yet checked against the name.
-    func fetch(_ id: ChunkID, from node: NodeID, deadline: NIODeadline) async throws(HoldfastError) -> ByteBuffer
+    /// Reads a chunk from a peer over a bulk connection. `base` is the chunk that the peer has tried to subtract.
+    func fetch(_ id: ChunkID, from node: NodeID, takesDelta: Bool, deadline: NIODeadline) async throws(HoldfastError)
+        -> (chunk: WireChunk, base: ChunkID?)
 }

@@ -12,7 +12,7 @@ internal import Synchronization
 ///
 /// Invariants:
 /// 1. A chunk is fetched once at a time, however many ask for it; the others wait for that one.
-/// 2. Chunks under way never pass `ChunkLimits.fetchBytesPerPeerMax` from one peer and `ChunkLimits.fetchBytesMax` in all.
+/// 2. Chunks under way never pass `ChunkLimits.peerBytesMax` from the peers, and `ChunkLimits.fetchBytesMax` from the bucket.
 /// 3. Every chunk is checked against its name before it is kept; a peer that sent other bytes is told to look at its copy.
 package final class Fetcher: Sendable {
     /// What one look through a list came to.
@@ -34,10 +34,11 @@ package final class Fetcher: Sendable {
 
     private struct State {
         var underWay: [ChunkID: [Waiter]] = [:]
-        var windows: [NodeID: ByteBudget] = [:]
+        var windows: [NodeID: TransferWindow] = [:]
         /// Peers that could not be reached are left alone for a while.
         var resting: [NodeID: Rest] = [:]
         var announcements: [NodeID: [Announcement]] = [:]
+        var turns: [NodeID: ByteBudget] = [:]
         var draining: Set<NodeID> = []
     }
 
@@ -52,9 +53,11 @@ package final class Fetcher: Sendable {
     package let bucket: BucketReader
     private let commands: any CommandPlane
     private let peers: any PeerPlane
+    private let reader: PeerReader
     private let nest: TaskNest
     private let announcementWait: TimeAmount
     private let budget = ByteBudget(bytes: ChunkLimits.fetchBytesMax)
+    private let peerBudget = ByteBudget(bytes: ChunkLimits.peerBytesMax)
     private let state = Mutex(State())
 
     init(
@@ -66,6 +69,7 @@ package final class Fetcher: Sendable {
         self.sweeper = sweeper
         self.commands = commands
         self.peers = peers
+        reader = PeerReader(keeper: keeper, peers: peers, logger: logger)
         self.nest = nest
         self.announcementWait = announcementWait
         self.logger = logger
@@ -157,8 +161,8 @@ package final class Fetcher: Sendable {
     package func borrow(_ id: ChunkID, from nodes: [UInt64]? = nil, patience: TimeAmount) async -> ByteBuffer? {
         for holder in await locate([id], at: nodes ?? others, patience: patience).holders[0] {
             do throws(HoldfastError) {
-                let bytes = try await peers.fetch(id, from: holder, deadline: .now() + ChunkLimits.fetchWait)
-                if await WorkThreads.models.compute({ SHA256.digest(of: bytes) }) == id { return bytes }
+                let bytes = try await reader.read(id, from: holder, takesDelta: false).bytes
+                if await HashLanes.shared.digest(of: bytes) == id { return bytes }
                 peers.tell(holder, .suspect(id))
             } catch {
                 logger.debug("A node did not give a chunk that it had.", metadata: ["error": "\(error)"])
@@ -183,19 +187,24 @@ package final class Fetcher: Sendable {
     }
 
     private func fetchOnce(_ id: ChunkID, from source: NodeID) async throws(HoldfastError) {
-        let size = ChunkLimits.chunkBytesMax
         let window = state.withLock { state in
-            let known = state.windows[source] ?? ByteBudget(bytes: ChunkLimits.fetchBytesPerPeerMax)
+            let known = state.windows[source] ?? TransferWindow(chunks: ChunkLimits.peerChunks)
             state.windows[source] = known
             return known
         }
-        try await window.take(size)
+        let size = try await window.take(nil)
         defer { window.give(size) }
-        try await budget.take(size)
-        defer { budget.give(size) }
-        var copy = keeper.fetching(direct: keeper.direct.withLock { $0 }) { [self] (id) throws(HoldfastError) in
+        try await peerBudget.take(size)
+        defer { peerBudget.give(size) }
+        // Otherwise each chunk that has waited for a silent peer would wait for its own timeout.
+        guard !isResting(source) else { throw HoldfastError(.unavailable, "Node \(source) does not answer.") }
+        // The base of the last try. After a wrong delta, the second try takes the whole chunk.
+        let used = Mutex<ChunkID?>(nil)
+        var copy = keeper.fetching(direct: keeper.direct.withLock { $0 }, window: window) {
+            [self] (id) throws(HoldfastError) in
             do throws(HoldfastError) {
-                let bytes = try await peers.fetch(id, from: source, deadline: .now() + ChunkLimits.fetchWait)
+                let (bytes, base) = try await reader.read(id, from: source, takesDelta: used.withLock { $0 == nil })
+                used.withLock { $0 = base }
                 awake(source)
                 return bytes
             } catch {
@@ -204,6 +213,7 @@ package final class Fetcher: Sendable {
             }
         }
         copy.doubt = { [self] (id) throws(HoldfastError) in
+            if let base = used.withLock({ $0 }) { return reader.doubt(base, at: source) }
             keeper.counters.count {
                 $0.refusedHash += 1
                 $0.mismatchedFetches += 1
@@ -246,7 +256,7 @@ package final class Fetcher: Sendable {
         let (sources, answered) = await locate(lacking, at: holders.isEmpty ? others : holders)
         let outcome = Mutex(Result())
         let haveAllAnswered = answered.isSuperset(of: others)
-        await forEach(lacking.enumerated(), window: ChunkLimits.fetchBytesMax / ChunkLimits.chunkBytesMax) {
+        await forEach(lacking.enumerated(), window: ChunkLimits.peerChunks.upperBound) {
             place, id in
             do throws(HoldfastError) {
                 // Each chunk begins with another of its holders, so that all of them share the load.
@@ -362,6 +372,7 @@ package final class Fetcher: Sendable {
             var rest = state.resting[node] ?? Rest(until: .now())
             rest.until = .now() + TimeAmount(rest.pause.next())
             state.resting[node] = rest
+            state.windows[node] = nil
         }
     }
 
@@ -388,26 +399,46 @@ extension Fetcher {
         if begins { nest.spawn { await self.drain(holder) } }
     }
 
-    /// Fetches what the holder announced until nothing waits; one such task a holder.
+    /// Fetches what the holder announced until nothing waits. It does not wait for one announcement's chunks before it
+    /// asks for those of the next.
     private func drain(_ holder: NodeID) async {
-        while let batch = takeAnnouncements(of: holder) {
-            for announcement in batch {
-                let ids = await resolve(announcement)
-                await forEach(ids, window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax) { id in
-                    do throws(HoldfastError) {
-                        // The bucket has it by now. The receipt tries that object, and fetches the chunk if it is bad.
-                        if let (row, record) = try await self.keeper.object(of: id), record.counts(row, since: nil) {
-                            return
+        await withDiscardingTaskGroup { group in
+            while let batch = takeAnnouncements(of: holder) {
+                for announcement in batch {
+                    for id in await resolve(announcement) {
+                        // This fails only when the node stops.
+                        guard let turns = try? await takeTurn(at: holder) else { break }
+                        group.addTask {
+                            await self.fetch(announced: id, from: holder)
+                            turns.give(1)
                         }
-                        try await self.fetch(id, from: [holder])
-                    } catch {
-                        // Whoever needs the chunk asks for it again: the publish, or the completeness after it.
-                        self.logger.debug(
-                            "This node could not fetch a chunk that another node announced.",
-                            metadata: ["chunk": "\(id)", "error": "\(error)"])
                     }
                 }
             }
+        }
+    }
+
+    /// Limits the tasks for a holder's announcements. The next `drain` may begin while those of the last one still run.
+    private func takeTurn(at holder: NodeID) async throws(HoldfastError) -> ByteBudget {
+        let turns = state.withLock { state in
+            let known = state.turns[holder] ?? ByteBudget(bytes: ChunkLimits.peerChunks.upperBound)
+            state.turns[holder] = known
+            return known
+        }
+        try await turns.take(1)
+        return turns
+    }
+
+    private func fetch(announced id: ChunkID, from holder: NodeID) async {
+        do throws(HoldfastError) {
+            // The bucket has it by now. The receipt tries that object, and fetches the chunk if it is bad.
+            if let (row, record) = try await keeper.object(of: id), record.counts(row, since: nil) { return }
+            try await fetch(id, from: [holder])
+        } catch {
+            // Whoever needs the chunk asks for it again: the publish, or the completeness after it.
+            logger.debug(
+                "This node could not fetch a chunk that another node announced.",
+                metadata: ["chunk": "\(id)", "error": "\(error)"])
         }
     }
 

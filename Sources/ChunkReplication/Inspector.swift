@@ -210,7 +210,9 @@ package final class Inspector: Sendable {
                 do throws(HoldfastError) {
                     let bytes: ByteBuffer? =
                         if let node {
-                            try await inspector.peers.fetch(id, from: node, deadline: .now() + ChunkLimits.fetchWait)
+                            try await inspector.peers.fetch(
+                                id, from: node, takesDelta: false, deadline: .now() + ChunkLimits.fetchWait
+                            ).chunk.raw()
                         } else {
                             try await inspector.keeper.read(id)
                         }

@@ -81,7 +81,8 @@ extension NodeChunks: ChunkSource {
                 defer { coldReads.withLock { $0[read] = nil } }
                 guard case .success(.some) = await work.value else { return }
                 let end = NIODeadline.now() + ChunkLimits.fetchWait
-                while NIODeadline.now() < end, coldReads.withLock({ $0.count <= 3 * ModelLimits.fetchesMax }) {
+                while NIODeadline.now() < end, coldReads.withLock({ $0.count <= 3 * ModelLimits.pullChunks.lowerBound })
+                {
                     try await Task.sleep(for: .seconds(1))
                 }
             }
@@ -120,12 +121,14 @@ extension NodeChunks: ChunkSource {
     /// The checked bytes of a chunk from some member's disk, without keeping them; nil if none gives them.
     package func obtain(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
         if let bytes = try await keeper.read(id) {
-            if await WorkThreads.models.compute({ SHA256.digest(of: bytes) }) == id { return bytes }
+            if await HashLanes.shared.digest(of: bytes) == id { return bytes }
             _ = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.verify(id) }
             await watch.lost(id)
         }
         return await fetcher.borrow(id, patience: ChunkLimits.askWait)
     }
+
+    package func length(of id: ChunkID) async -> Int? { await keeper.lengths(of: [id])[0] }
 
     /// Whether a reader at this node has pinned the chunk.
     package func isPinned(_ id: ChunkID) -> Bool { keeper.pins.contains(id) }

@@ -50,8 +50,9 @@ package struct HTTPPatience: Sendable {
 
 /// The limits of `HTTPClient`.
 enum HTTPLimits {
-    /// So many requests with a whole answer run at a time, and so many idle connections are kept.
-    static let connectionsMax = 16
+    /// So many requests with a whole answer run at a time, and so many idle connections are kept. That leaves room
+    /// beside a transfer of small objects. The callers' windows limit the bytes.
+    static let connectionsMax = 72
     static let errorBytesMax = 64 << 10
     /// An announced length reserves at most so much memory.
     static let reservedBytesMax = 8 << 20

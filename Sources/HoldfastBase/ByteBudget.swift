@@ -2,7 +2,7 @@ internal import Synchronization
 
 /// So many bytes that a transfer may hold at once; whoever wants more waits for its turn.
 ///
-/// Invariants: (1) `available` is never negative: what is taken and not given back never exceeds the budget; (2) waiters are
+/// Invariants: (1) nothing is granted that would exceed the budget; (2) waiters are
 /// served in order, so a large request is not starved by small ones; (3) a waiter is resumed exactly once.
 package final class ByteBudget: Sendable {
     private struct Waiter {
@@ -12,27 +12,30 @@ package final class ByteBudget: Sendable {
     }
 
     private struct State {
+        var total: Int
         var available: Int
         var peak = 0
         var tickets: UInt64 = 0
         var waiters: [Waiter] = []
     }
 
-    private let total: Int
+    private let least: Int
     private let state: Mutex<State>
 
     /// A budget of `bytes`; no single request may be larger.
     package init(bytes: Int) {
-        total = bytes
-        state = Mutex(State(available: bytes))
+        least = bytes
+        state = Mutex(State(total: bytes, available: bytes))
     }
+
+    var takenBytes: Int { state.withLock { $0.total - $0.available } }
 
     /// The most that was ever taken at once.
     package var peakBytes: Int { state.withLock { $0.peak } }
 
     /// Waits until `bytes` are free and takes them; throws when the task is cancelled.
     package func take(_ bytes: Int) async throws(HoldfastError) {
-        precondition(bytes >= 0 && bytes <= total, "a request of \(bytes) bytes can never be met by \(total)")
+        precondition(bytes >= 0 && bytes <= least, "a request of \(bytes) bytes can never be met by \(least)")
         let ticket = state.withLock { state in
             state.tickets += 1
             return state.tickets
@@ -67,7 +70,17 @@ package final class ByteBudget: Sendable {
     package func give(_ bytes: Int) {
         let served = state.withLock { state in
             state.available += bytes
-            precondition(state.available <= total, "more was given back than taken")
+            precondition(state.available <= state.total, "more was given back than taken")
+            return serve(&state)
+        }
+        for waiter in served { waiter.continuation.resume(returning: true) }
+    }
+
+    /// Changes the budget, but never below its first size. What is taken stays taken.
+    package func resize(to bytes: Int) {
+        let served = state.withLock { state in
+            state.available += max(bytes, least) - state.total
+            state.total = max(bytes, least)
             return serve(&state)
         }
         for waiter in served { waiter.continuation.resume(returning: true) }
@@ -75,7 +88,7 @@ package final class ByteBudget: Sendable {
 
     private func grant(_ bytes: Int, _ state: inout State) {
         state.available -= bytes  // Keeps (1): the caller has compared.
-        state.peak = max(state.peak, total - state.available)
+        state.peak = max(state.peak, state.total - state.available)
     }
 
     /// Grants from the front as far as the bytes reach; keeps (2) and (3).

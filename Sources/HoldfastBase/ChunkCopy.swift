@@ -1,15 +1,16 @@
 package import NIOCore
 package import ReplicaCore
-internal import Storage
 
 /// The one way to move bytes: these chunks, from there to here. A caller says only how to read and write one chunk.
 ///
 /// Invariants:
 /// 1. `write` gets only bytes whose SHA-256 is the chunk's name.
-/// 2. At most `window` chunks are under way, and so in memory.
+/// 2. No more chunks are under way, and so in memory, than `window` allows.
 /// 3. When `copy` returns or throws, nothing of it is still running.
 package struct ChunkCopy<Item: Sendable>: Sendable {
-    var window: Int
+    var window: TransferWindow
+    /// The length of a chunk, if it is known before the read.
+    package var length: @Sendable (Item) async -> Int?
     /// Limits the speed; nil for none.
     var rate: SendRate?
     /// The chunk that an item stands for.
@@ -26,10 +27,11 @@ package struct ChunkCopy<Item: Sendable>: Sendable {
     /// Hears why a chunk was not copied. If it does not throw, the copy goes on with the others.
     package var failed: @Sendable (Item, HoldfastError) async throws(HoldfastError) -> Void
     /// Runs the hashing, off the threads of tasks.
-    var hash: @Sendable (ByteBuffer) async throws(HoldfastError) -> Digest
+    var hash: (@Sendable (ByteBuffer) async throws(HoldfastError) -> Digest)?
 
     package init(
-        window: Int = ModelLimits.fetchesMax, rate: SendRate? = nil, id: @escaping @Sendable (Item) -> ChunkID,
+        window: TransferWindow = TransferWindow(chunks: ModelLimits.pullChunks), rate: SendRate? = nil,
+        id: @escaping @Sendable (Item) -> ChunkID, length: @escaping @Sendable (Item) async -> Int? = { _ in nil },
         isThere: @escaping @Sendable (Item) async throws(HoldfastError) -> Bool = { _ in false },
         read: @escaping @Sendable (Item) async throws(HoldfastError) -> ByteBuffer,
         doubt: @escaping @Sendable (Item) async throws(HoldfastError) -> Void = { _ in },
@@ -37,9 +39,7 @@ package struct ChunkCopy<Item: Sendable>: Sendable {
         failed: @escaping @Sendable (Item, HoldfastError) async throws(HoldfastError) -> Void = {
             (_, error) throws(HoldfastError) in throw error
         },
-        hash: @escaping @Sendable (ByteBuffer) async throws(HoldfastError) -> Digest = { bytes in
-            await WorkThreads.models.compute { SHA256.digest(of: bytes) }
-        }
+        hash: (@Sendable (ByteBuffer) async throws(HoldfastError) -> Digest)? = nil
     ) {
         self.window = window
         self.rate = rate
@@ -49,12 +49,19 @@ package struct ChunkCopy<Item: Sendable>: Sendable {
         self.doubt = doubt
         self.write = write
         self.failed = failed
+        self.length = length
         self.hash = hash
+    }
+
+    private func digest(of bytes: ByteBuffer) async throws(HoldfastError) -> Digest {
+        if let hash { return try await hash(bytes) }
+        return await HashLanes.shared.digest(of: bytes, mayWait: window.isBusy)
     }
 
     /// Copies the chunks, about in their order. Wrong bytes fail with `corrupted` and the detail `chunk`.
     package func copy(_ items: some Sequence<Item>) async throws(HoldfastError) {
-        try await forEach(items, window: window) { (item) throws(HoldfastError) in try await copy(one: item) }
+        var rest = items.makeIterator()
+        try await window.run(next: { rest.next() }, bytes: length) { try await copy(one: $0) }
     }
 
     /// Copies one chunk, in the caller's task.
@@ -70,14 +77,18 @@ package struct ChunkCopy<Item: Sendable>: Sendable {
     private func move(_ item: Item) async throws(HoldfastError) {
         if try await isThere(item) { return }
         if let bytes = try await shortcut(item) {
-            if try await hash(bytes) == id(item) { return try await write(item, bytes) }  // Keeps (1).
+            if try await digest(of: bytes) == id(item) { return try await write(item, bytes) }  // Keeps (1).
             try await misled(item)
         }
         for _ in 0..<2 {
             if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+            let begun = NIODeadline.now()
             let bytes = try await read(item)
             try await rate?.wait(for: bytes.readableBytes)
-            if try await hash(bytes) == id(item) { return try await write(item, bytes) }  // Keeps (1).
+            if try await digest(of: bytes) == id(item) {  // Keeps (1).
+                try await write(item, bytes)
+                return window.moved(bytes.readableBytes, since: begun)
+            }
             try await doubt(item)
         }
         throw HoldfastError(

@@ -9,10 +9,16 @@ package enum ChunkLimits {
     package static let acceptBytesMax = 16 * chunkBytesMax
     /// Chunks that may wait for those bytes; their own bytes lie in their connections' buffers, 4 a connection.
     package static let acceptWaitersMax = 256
-    /// Bytes of chunks being fetched from peers, over all of them: 8 chunks. With `acceptBytesMax` 96 MiB of a node's 300 MB.
+    /// Bytes of chunks being fetched from the bucket in the background: 8 chunks.
     package static let fetchBytesMax = 8 * chunkBytesMax
-    /// Bytes being fetched from one peer: 4 chunks hide a round trip and one fsync.
-    package static let fetchBytesPerPeerMax = 4 * chunkBytesMax
+    /// The windows for the bucket, in chunks. A write holds its chunk raw, packed and encrypted.
+    package static let bucketReadChunks = 16...20
+    package static let bucketWriteChunks = 8...12
+    /// The window for one peer or for the other site, in chunks. 4 chunks hide a short round trip and one fsync.
+    package static let peerChunks = 4...16
+    /// Bytes being fetched from all peers, so that a silent one leaves room for another. With `acceptBytesMax`, that is
+    /// 144 MiB of a node's 300 MB.
+    package static let peerBytesMax = 20 * chunkBytesMax
     /// The packed forms and differences that a node keeps: a training step of a model of 4 GB, or 8 whole chunks. Each
     /// counts with at least so many bytes, so there are at most 2,048.
     package static let packingsBytesMax = 8 * chunkBytesMax

@@ -9,6 +9,8 @@ package protocol ChunkSource: Sendable {
     func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer
     /// The same in the form in which it has crossed the network. That may be the difference to `base`.
     func transfer(_ id: ChunkID, base: ChunkID?) async throws(HoldfastError) -> WireChunk
+    /// The length of a chunk, if that is cheap to find out. It only sizes a window.
+    func length(of id: ChunkID) async -> Int?
     /// The path of the chunk's raw file where it lies in this process' own directory, so that it can be mapped.
     func localFile(of id: ChunkID) -> String?
     /// Says that the bytes just read do not match the name, and waits until whoever sent them has looked at its copy: a bad one
@@ -32,6 +34,8 @@ extension ChunkSource {
 
     package func permit(_ id: ChunkID, bytes: Int) async throws(HoldfastError) {}
 
+    package func length(of id: ChunkID) async -> Int? { nil }
+
     package var caller: String? { nil }
 }
 
@@ -41,6 +45,8 @@ package protocol UploadPlane: Sendable {
     @discardableResult
     func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64) async throws(HoldfastError)
         -> UploadOpening
+    /// Whether so many uploads are open that a new one may just have taken the place of an empty one.
+    func isCrowded() async throws(HoldfastError) -> Bool
     /// Ends the upload without publishing it. It is no error if the upload is not open.
     func abort(_ upload: UploadID) async throws(HoldfastError)
     /// Names chunks by ordinal, at most `Limits.uploadAddChunksMax` a call; repeating a call is no error.
@@ -60,6 +66,8 @@ package protocol UploadPlane: Sendable {
 }
 
 extension UploadPlane {
+    package func isCrowded() async throws(HoldfastError) -> Bool { false }
+
     /// A plane without another site needs no bases.
     package func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID], bases: ChunkBases?)
         async throws(HoldfastError)

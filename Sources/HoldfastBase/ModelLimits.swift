@@ -8,16 +8,20 @@ package enum ModelLimits {
     package static let ggufTensorsMax: UInt64 = 100_000
     /// Nesting of a header: the format needs 3, a field that nobody knows may have a few more.
     package static let headerDepthMax = 16
-    /// Chunk bytes that a push holds at once, read ahead, being hashed, waiting or in flight: 16 chunks.
+    /// Chunk bytes that a push holds at once, read ahead, being hashed, waiting or in flight: 16 chunks. It holds
+    /// more as its window grows, up to `pushGrowthMax`.
     package static let pushBytesMax = 16 * chunkBytesMax
+    package static let pushGrowthMax = 32 * chunkBytesMax
     /// A batch of chunk IDs closes at a quarter of the push's bytes, so that it never waits for bytes that cannot be read.
     package static let batchBytesMax = pushBytesMax / 4
     /// Chunk IDs in one batch: small files make small chunks.
     package static let batchChunksMax = 256
-    /// Sends in flight.
-    package static let sendsMax = 16
-    /// Their bytes. A node works on 4 chunks at once. More would only wait, and be packed before the line's speed is known.
-    package static let sendBytesMax = 6 * chunkBytesMax
+    /// Files that a push reads in turns, and hashes at once. Another number needs another `Pusher.interleavedMark`.
+    package static let pushFilesMax = 4
+    /// The window of a push, in chunks. The largest carries 1 GB/s at a round trip of 100 ms.
+    package static let pushChunks = 6...32
+    /// The window of a pull.
+    package static let pullChunks = 8...32
     /// Chunk IDs of one question about what a node has.
     package static let haveChunksMax = 8_192
     /// How often a push looks again for chunks that the node lacks before it gives up.
@@ -29,8 +33,8 @@ package enum ModelLimits {
     /// An idle upload expires after a day by default. If an upload ended sooner than this after its last use, it did
     /// not expire: somebody aborted it.
     package static let uploadIdleMin = Duration.seconds(3_600)
-    /// Chunks fetched at once by a pull.
-    package static let fetchesMax = 8
+    /// Files that a pull syncs at once, and chunks that a follower checks at once.
+    package static let diskJobsMax = 8
     /// Chunk bytes that a push from streams holds at once. A server may run several such pushes.
     package static let streamPushBytesMax = 2 * batchBytesMax
     /// The most that such a push holds of a file's beginning: the longest header, and what a parser reads behind it.
@@ -39,13 +43,14 @@ package enum ModelLimits {
     package static let streamedBytesMax = modelBytesMax / 32
     /// What a stream reads and gives out at a time. 100 readers with two blocks each hold 50 MiB.
     package static let blockBytes = 256 << 10
-    /// Chunks that a stream checks or fetches ahead. A node works on 4 requests of a connection at once.
-    package static let chunksAhead = 3
+    /// The window of a stream: the chunks that it checks or fetches ahead. Only fetched chunks make it grow.
+    package static let streamChunks = 3...16
     /// How often a stream that has begun asks for one chunk. Each time, it tries the nodes until its deadline.
     package static let readAttemptsMax = 3
     /// Fetched chunks that a process keeps for its streams (40 MiB), and how many of them may be fetched ahead.
+    /// A fast stream raises both by as much as its window has grown.
     package static let recentChunksMax = 10
-    package static let expectedChunksMax = 2 * chunksAhead
+    package static let expectedChunksMax = 2 * streamChunks.lowerBound
     /// How long a chunk that was fetched ahead keeps its place.
     package static let expectedMilliseconds: Int64 = 2_000
     /// Chunks whose block sums a process keeps: 128 GiB of models in about 7 MB.

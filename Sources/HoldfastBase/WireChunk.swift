@@ -29,6 +29,11 @@ package struct WireChunk: Sendable {
         return bytes.withUnsafeReadableBytes { ChunkCodec.Head($0) }.flatMap { $0.isDifference ? nil : $0.rawBytes }
     }
 
+    /// A copy of the difference, which keeps no larger buffer alive; nil for a whole chunk.
+    package var difference: ByteBuffer? {
+        wholeBytes == nil ? bytes.withUnsafeReadableBytes { ByteBuffer(bytes: $0) } : nil
+    }
+
     /// The chunk's own bytes. If they cannot be unpacked, they are empty, and so do not match the chunk's name.
     package func raw(against base: ByteBuffer? = nil) async -> ByteBuffer {
         guard isPacked else { return bytes }

@@ -32,11 +32,13 @@ struct HoldfastCommand: AsyncParsableCommand {
             // Every chunk of a push or a pull has a buffer of its own, and the kernel would clear new pages for each.
             if !(command is ServeCommand) { chf_keep_freed_memory(16 << 20, 64 << 20) }
             // Otherwise each thread's heap keeps such buffers, and the memory grows with the length of a transfer.
-            if command is ModelPush || command is ModelPull { chf_share_heaps() }
+            let transfer = (command as? ModelPush)?.global ?? (command as? ModelPull)?.global
+            if transfer != nil { chf_share_heaps() }
             let foreign = ForeignDirectory.all(in: arguments)
             try await Screen.$isWide.withValue(arguments.prefix { $0 != "--" }.contains("--wide")) {
                 if var asynchronous = command as? any AsyncParsableCommand {
-                    try await asynchronous.run()
+                    guard let transfer else { return try await asynchronous.run() }
+                    try await TransferTurn.taking(isSilent: transfer.json) { try await asynchronous.run() }
                 } else {
                     try command.run()
                 }

@@ -69,6 +69,8 @@ package final class Connection: @unchecked Sendable {
     private var marks: [(bytes: UInt64, body: () -> Void)] = []
     /// Whether the handler wants no more frames for now.
     private(set) var isPaused = false
+    /// When a bulk connection has last sent or received bytes.
+    private(set) var lastMove: NIODeadline?
     private var isWaiting = false
     private var isReadHeld = false
     /// Bytes given to the socket since the beginning, and how many of the unsent ones may still be in memory.
@@ -262,6 +264,9 @@ package final class Connection: @unchecked Sendable {
 
     /// Keeps the reader until the wire ends.
     func attach(_ reader: FrameReader) { self.reader = reader }
+
+    /// Bytes have come or gone.
+    func noteMove() { if purpose == .bulk { lastMove = .now() } }
 
     /// The kernel has taken more bytes.
     func progressed() {

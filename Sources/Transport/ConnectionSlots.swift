@@ -30,6 +30,8 @@ package struct SlotLimits: Sendable, Hashable {
 /// 2. One member has at most `perMember` connections for each purpose.
 /// 3. A client's connection is closed for another client only if it has done nothing for `idleLooksMin` looks, or if
 ///    its holder has more than twice its share: see `ConnectionShares`.
+/// 4. An extra connection (`Hello.isExtra`) closes no other, and gets a slot only while half of them are free. A client's
+///    is the first to give way to another client. (1) to (3) do not count it.
 package struct ConnectionSlots: Sendable {
     /// The answer to a hello.
     package enum Verdict: Sendable, Hashable {
@@ -43,6 +45,7 @@ package struct ConnectionSlots: Sendable {
         var address: String
         var holder: ConnectionHolder
         var purpose: Purpose
+        var isExtra: Bool
 
         var isOfClient: Bool { if case .client = holder { true } else { false } }
     }
@@ -55,6 +58,8 @@ package struct ConnectionSlots: Sendable {
     private var slots: [UInt64: Slot] = [:]
     /// Client connections that may be closed for others, as of the last look. The one to close first is at the end.
     private var idle: [UInt64] = []
+    /// The extra connections of clients.
+    private var extras: Set<UInt64> = []
     /// Who has the client connections, and who has the bulk ones among them.
     private var shares = (all: ConnectionShares(), bulk: ConnectionShares())
     /// Client connections, the bulk ones among them, and connections of members.
@@ -65,18 +70,23 @@ package struct ConnectionSlots: Sendable {
     package init(_ limits: SlotLimits) { self.limits = limits }
 
     /// A connection said hello, and the node lets its holder in.
-    package mutating func greeted(_ id: UInt64, from address: String, by holder: ConnectionHolder, _ purpose: Purpose)
-        -> Verdict
-    {
-        let verdict =
-            if case .client(let name) = holder { client(name, purpose, address) } else { member(holder, purpose) }
+    package mutating func greeted(
+        _ id: UInt64, from address: String, by holder: ConnectionHolder, _ purpose: Purpose, isExtra: Bool = false
+    ) -> Verdict {
+        let verdict: Verdict =
+            switch holder {
+            case _ where isExtra: hasRoomForExtra(of: holder) ? .admitted(closing: nil) : .refused
+            case .client(let name): client(name, purpose, address)
+            case .member: member(holder, purpose)
+            }
         guard case .admitted(let closing) = verdict else { return .refused }
         if let closing { ended(closing) }
-        slots[id] = Slot(address: address, holder: holder, purpose: purpose)
+        slots[id] = Slot(address: address, holder: holder, purpose: purpose, isExtra: isExtra)
         guard case .client(let name) = holder else {
             members += 1
             return verdict
         }
+        if isExtra { extras.insert(id) }
         shares.all.add(id, of: name, at: address)
         if purpose == .bulk { shares.bulk.add(id, of: name, at: address) }
         return verdict
@@ -86,6 +96,7 @@ package struct ConnectionSlots: Sendable {
     package mutating func ended(_ id: UInt64) {
         guard let slot = slots.removeValue(forKey: id) else { return }
         guard case .client(let name) = slot.holder else { return members -= 1 }
+        extras.remove(id)
         shares.all.remove(id, of: name, at: slot.address)
         shares.bulk.remove(id, of: name, at: slot.address)
     }
@@ -103,9 +114,16 @@ package struct ConnectionSlots: Sendable {
 
     // MARK: Within
 
+    /// Keeps (4).
+    private func hasRoomForExtra(of holder: ConnectionHolder) -> Bool {
+        guard case .member = holder else { return clientsBulk < limits.clientsBulk / 2 && clients < limits.clients / 2 }
+        return members < limits.members / 2
+            && slots.values.count { $0.isExtra && !$0.isOfClient } < TransportLimits.memberExtrasMax
+    }
+
     /// Keeps (1) and (2).
     private mutating func member(_ holder: ConnectionHolder, _ purpose: Purpose) -> Verdict {
-        let own = slots.filter { $0.value.holder == holder && $0.value.purpose == purpose }
+        let own = slots.filter { $0.value.holder == holder && $0.value.purpose == purpose && !$0.value.isExtra }
         // Closes the oldest one. A member that has lost its connection dials again, and this end may not have noticed
         // the loss yet.
         if own.count >= Self.perMember { return .admitted(closing: own.keys.min()) }
@@ -118,6 +136,7 @@ package struct ConnectionSlots: Sendable {
         let needsBulk = purpose == .bulk && clientsBulk >= limits.clientsBulk
         guard needsBulk || clients >= limits.clients else { return .admitted(closing: nil) }
         let scarce = needsBulk ? shares.bulk : shares.all
+        if let extra = extras.max() { return .admitted(closing: extra) }  // Keeps (4).
         let closing = takeIdle(needsBulk: needsBulk) ?? scarce.givingWay(to: name, at: address)
         return closing.map { .admitted(closing: $0) } ?? .refused
     }

@@ -8,7 +8,7 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// Port, 0 to 65,535; 0 lets the system choose when listening.
     package var port: Int
     /// Whether `host` is the path of a Unix socket. No text is ever read as such an endpoint.
-    private(set) var isSocket = false
+    package private(set) var isSocket = false
 
     /// A Unix socket of this machine.
     package init(socket path: String) {

@@ -3,8 +3,8 @@
 //                                               TLS runs on        the handler runs on
 //   accept and first bytes ─┬─ request          the client loop    the control loop, through the `Relay`
 //   on the client loop      ├─ consensus        the control loop   the control loop
-//   (`Entrance`)            ├─ bulk             the bulk loop      the bulk loop
-//                           └─ HTTPS            the HTTP loop      a task for each request
+//   (`Entrance`)            ├─ bulk             a bulk loop        that loop
+//                           └─ HTTPS            an HTTP loop       a task for each request
 //
 // `ConnectionSlots` decides who may be connected, and `ClientBudget` how much memory they may hold. Admission runs on
 // the control loop, so it sees the node's state between two turns.
@@ -32,17 +32,18 @@ package final class Listener: Sendable {
 
     /// A listener without a port, for `listen(atSocket:)`.
     package convenience init(
-        controlLoop: any EventLoop, bulkLoop: any EventLoop, settings: TransportSettings, admit: @escaping Admit
+        controlLoop: any EventLoop, bulkLoops: [any EventLoop], settings: TransportSettings, admit: @escaping Admit
     ) {
         let core = ListenerCore(controlLoop: controlLoop, settings: settings, admit: admit)
-        let entrance = Entrance(on: controlLoop, bulkLoop: bulkLoop, core: core, relay: nil)
+        let entrance = Entrance(on: controlLoop, bulkLoops: bulkLoops, core: core, relay: nil)
         self.init(endpoint: Endpoint(host: "local", port: 0), channel: nil, entrance: entrance)
     }
 
     /// Listens on `endpoint`. Without a `clientLoop`, the control loop does that loop's work too. Throws `addressInUse`
     /// or `bindFailed`.
     package static func bind(
-        _ endpoint: Endpoint, controlLoop: any EventLoop, bulkLoop: any EventLoop, clientLoop: (any EventLoop)? = nil,
+        _ endpoint: Endpoint, controlLoop: any EventLoop, bulkLoops: [any EventLoop],
+        clientLoop: (any EventLoop)? = nil,
         settings: TransportSettings, admit: @escaping Admit
     ) async throws(TransportError) -> Listener {
         let address = try await resolve(endpoint)
@@ -50,7 +51,7 @@ package final class Listener: Sendable {
         let clientLoop = clientLoop ?? controlLoop
         do {
             let relay = try await Relay(clientLoop: clientLoop, controlLoop: controlLoop)
-            let entrance = Entrance(on: clientLoop, bulkLoop: bulkLoop, core: core, relay: relay)
+            let entrance = Entrance(on: clientLoop, bulkLoops: bulkLoops, core: core, relay: relay)
             do {
                 let channel = try await bootstrap(entrance).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
                     .childChannelOption(.tcpOption(.tcp_nodelay), value: 1).bind(to: address).get()

@@ -47,12 +47,14 @@ final class ListenerCore: @unchecked Sendable {
     // MARK: Connections
 
     /// Gives a connection that has said hello a slot and an account; nil if there is no room.
-    func greeted(_ id: UInt64, on channel: any Channel, by holder: ConnectionHolder, _ purpose: Purpose)
-        -> ConnectionAccount?
-    {
+    func greeted(
+        _ id: UInt64, on channel: any Channel, by holder: ConnectionHolder, _ purpose: Purpose, isExtra: Bool = false
+    ) -> ConnectionAccount? {
         controlLoop.preconditionInEventLoop()
         let address = channel.remoteAddress?.network ?? ""
-        guard !isClosed, case .admitted(let closing) = slots.greeted(id, from: address, by: holder, purpose) else {
+        guard !isClosed,
+            case .admitted(let closing) = slots.greeted(id, from: address, by: holder, purpose, isExtra: isExtra)
+        else {
             return nil
         }
         if let closing { close(closing, .local("others wait for a connection")) }

@@ -7,7 +7,7 @@
 // 2. A call is in `submission` or in `outstanding`, never in both; what is in `submission` when the connection ends
 //    was not sent.
 // 3. `timer` is armed for no later than the earliest deadline of the calls that the loop has seen, and later calls
-//    seldom have an earlier one: so the hot path schedules nothing.
+//    seldom have an earlier one: so the hot path schedules nothing. Only `allowOvertime` postpones it.
 
 package import NIOCore
 internal import Synchronization
@@ -44,6 +44,7 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         var lastID: UInt64 = 0
         var isWakeUpDue = false
         var closed: CloseReason?
+        var overtimeEnd = NIODeadline.distantPast
     }
 
     /// The connection under the channel.
@@ -62,7 +63,9 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     /// A channel over `connection`; give it to the connection as its handler.
     package init(_ connection: Connection) {
         self.connection = connection
-        self.bytesMax = TransportLimits.outboundBytesMax(connection.purpose)
+        self.bytesMax =
+            connection.purpose == .bulk
+            ? TransportLimits.waitingBulkBytesMax : TransportLimits.outboundBytesMax(connection.purpose)
         self.payloadBytesMax = TransportLimits.payloadBytesMax(connection.purpose)
     }
 
@@ -141,6 +144,10 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         }
         if wakes { connection.eventLoop.execute { self.drain() } }
     }
+
+    /// For a while, no call expires as long as bytes move. A fast link fills a large window, which takes long to drain
+    /// if the link then turns slow.
+    package func allowOvertime() { submission.withLock { $0.overtimeEnd = .now() + TransportLimits.overtimeMax } }
 
     /// Ends the connection; outstanding calls fail.
     package func close(_ reason: CloseReason = .local("closed")) { connection.close(reason) }
@@ -232,6 +239,10 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         timer = nil
         timerDeadline = .distantFuture
         let now = NIODeadline.now()
+        if let moved = connection.lastMove {
+            let end = min(moved + TransportLimits.overtimeSilenceMax, submission.withLock { $0.overtimeEnd })
+            if now < end { return arm(end) }
+        }
         var expired: [Call] = []
         var earliest = NIODeadline.distantFuture
         for call in outstanding.values {

@@ -25,8 +25,11 @@ package enum TransportLimits {
     /// Memory that all clients may use together, in bytes. This is one chunk for each of their bulk connections (48 × 4
     /// MiB + 64 KiB is 195 MiB), and 61 MiB for requests and answers. See `ClientBudget`.
     package static let clientBytesMax = 256 << 20
-    /// The same for connections of members, in bytes: 16 appends or parts of a state snapshot.
-    package static let memberBytesMax = 64 << 20
+    /// The same for connections of members, in bytes: 16 appends or parts of a state snapshot, and one chunk for each
+    /// extra connection.
+    package static let memberBytesMax = (64 << 20) + memberExtrasMax * bulkPayloadBytesMax
+    /// Extra bulk connections of all members together: eight for each of two.
+    package static let memberExtrasMax = 16
     /// What one connection may use without being counted, in bytes: a buffer of the socket, those of TLS, one for
     /// collected answers, input on its way to the control loop, and three sums below `accountedBytesMin`.
     package static let connectionBytesMax = 640 << 10
@@ -128,6 +131,12 @@ package enum TransportLimits {
 
     /// Requests of one `RequestChannel` without a final answer; beyond it a call is refused as overloaded.
     package static let requestsOutstandingMax = 65_536
+    /// Bytes of requests that may wait for one bulk connection: more than the largest window of a push, which holds
+    /// these bytes anyway.
+    static let waitingBulkBytesMax = 160 << 20
+    /// Enough for the largest window at 1 MB/s, and the silence that ends it. See `RequestChannel.allowOvertime`.
+    static let overtimeMax = TimeAmount.seconds(150)
+    static let overtimeSilenceMax = TimeAmount.seconds(3)
     /// Deadlines are checked no more often than this, in milliseconds.
     package static let deadlineGranularityMilliseconds: Int64 = 10
 

@@ -13,7 +13,8 @@ import Testing
     /// A copy of numbered chunks that reads the right bytes and writes nothing.
     private var plain: ChunkCopy<Int> {
         ChunkCopy(
-            window: 3, id: { SHA256.digest(of: Self.bytes($0)) }, read: { Self.bytes($0) }, write: { _, _ in })
+            window: TransferWindow(chunks: 3...3), id: { SHA256.digest(of: Self.bytes($0)) }, read: { Self.bytes($0) },
+            write: { _, _ in })
     }
 
     @Test func wrongBytesAreReadOnceMoreAndNeverWritten() async throws {

@@ -398,7 +398,7 @@ import Testing
         _ = try await push(scratch.path, plane, buffers: buffers)
         #expect(buffers.peakBytes <= ModelLimits.pushBytesMax / 2)
         #expect(buffers.peakBytes > 0)
-        #expect(plane.state.withLock { $0.sendsInFlightPeak } <= ModelLimits.sendBytesMax / (4 << 20))
+        #expect(plane.state.withLock { $0.sendsInFlightPeak } <= 8)
     }
 
     @Test func `a buffer that comes back is used again`() async throws {

@@ -45,11 +45,11 @@ struct S3StoreTests {
         try await checkContract(store)
     }
 
-    @Test func `many requests share at most 16 connections`() async throws {
+    @Test func `many requests share at most 72 connections`() async throws {
         await withDiscardingTaskGroup { group in
-            for _ in 0..<100 { group.addTask { #expect(await get() == nil) } }
+            for _ in 0..<200 { group.addTask { #expect(await get() == nil) } }
         }
-        #expect(try await liar.ask("liar.connections <= 16") == "True")
+        #expect(try await liar.ask("liar.connections <= 72") == "True")
     }
 
     @Test func `an upload is repeated only if it certainly has not happened`() async throws {
@@ -127,12 +127,12 @@ struct S3StoreTests {
 
     @Test func `silence ends a request, and so does cancelling it`() async throws {
         try await liar.ask("arrived = threading.Semaphore(0); liar.hook = lambda _: arrived.release() or 'silence'")
-        let uploads = (0..<20).map { _ in Task { await put() } }
-        #expect(try await liar.ask("all(arrived.acquire(timeout=30) for _ in range(16))") == "True")
+        let uploads = (0..<76).map { _ in Task { await put() } }
+        #expect(try await liar.ask("all(arrived.acquire(timeout=30) for _ in range(72))") == "True")
         for upload in uploads { upload.cancel() }
         var codes: [ErrorCode?] = []
         for upload in uploads { codes.append(await upload.value) }
-        #expect(codes.count { $0 == .outcomeUnknown } >= 16 && !codes.contains(nil))
+        #expect(codes.count { $0 == .outcomeUnknown } >= 72 && !codes.contains(nil))
         let hasty = try s3Store(url, silence: .milliseconds(50))
         #expect(await refusal { try await hasty.list("") }?.code == .unavailable)
     }

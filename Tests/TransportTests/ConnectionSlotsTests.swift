@@ -123,4 +123,16 @@ extension ConnectionHolder {
         for one in open { slots.ended(one) }
         #expect((slots.clients, slots.clientsBulk, slots.members) == (0, 0, 0), "seed \(seed)")
     }
+
+    @Test func `extra connections leave half of the slots free, and give way first`() {
+        var slots = ConnectionSlots(SlotLimits(clients: 100, clientsBulk: 8, members: 96))
+        func admitted(_ ids: Range<UInt64>, _ holder: ConnectionHolder, isExtra: Bool) -> Int {
+            ids.count { slots.greeted($0, from: "a", by: holder, .bulk, isExtra: isExtra) == .admitted(closing: nil) }
+        }
+        #expect(admitted(0..<10, .client(name: "a"), isExtra: true) == 4)
+        #expect(admitted(10..<14, .client(name: "a"), isExtra: false) == 4)
+        #expect(slots.greeted(14, from: "b", by: .client(name: "b"), .bulk) == .admitted(closing: 3))
+        #expect(admitted(20..<50, .member(2), isExtra: true) == TransportLimits.memberExtrasMax)
+        #expect(admitted(50..<54, .member(2), isExtra: false) == ConnectionSlots.perMember)
+    }
 }

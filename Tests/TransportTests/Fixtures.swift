@@ -131,7 +131,8 @@ struct Loops: Sendable {
         _ endpoint: Endpoint = local, settings: TransportSettings? = nil, admit: @escaping Admit
     ) async throws -> Listener {
         try await Listener.bind(
-            endpoint, controlLoop: control, bulkLoop: bulk, clientLoop: entrance, settings: settings ?? self.settings,
+            endpoint, controlLoop: control, bulkLoops: [bulk], clientLoop: entrance,
+            settings: settings ?? self.settings,
             admit: admit)
     }
 

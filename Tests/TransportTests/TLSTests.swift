@@ -93,7 +93,7 @@ import Testing
     @Test func `HTTPS hands the token to the node, and never runs on the control loop`() async throws {
         try await Loops.run { loops in
             var settings = loops.settings
-            settings.http = HTTPService(on: loops.bulk) {
+            settings.http = HTTPService(on: [loops.bulk]) {
                 let isGood = $0.head.headers["Authorization"] == ["Bearer good"]
                 return isGood ? HTTPAnswer(.ok, "at \($0.head.uri)") : HTTPAnswer(.unauthorized, "Who are you?")
             }

@@ -2,6 +2,7 @@
 
 import json
 import time
+from collections.abc import Iterator
 
 from harness.checks import Broken
 from harness.waits import SOON, until
@@ -45,6 +46,15 @@ class WireClient:
     def command(self, command, **options): return self.ask(32, envelope(command), **options)
 
     def put(self, key, value, **options): return self.command(u8(1) + text(key) + text(value) + v(0), **options)
+
+    def timed_puts(self) -> Iterator[float]:
+        """Puts 256 bytes again and again, over one connection to the leader. Yields the seconds of each put."""
+        with self.connect(self.leader()) as connection:
+            while True:
+                request = u32(SOON * 1000) + envelope(u8(1) + text("timed") + text("x" * 256) + v(0))
+                begun = time.monotonic()
+                connection.ask(32, request, seconds=SOON)
+                yield time.monotonic() - begun
 
     def read(self, node, prefix, **options):
         """Keys and values below a prefix, read linearizably through one node."""

@@ -21,6 +21,10 @@ typedef struct { uint64_t words[16]; } chf_sha256_state;
 void chf_sha256_start(chf_sha256_state *state);
 void chf_sha256_update(chf_sha256_state *state, const void *bytes, size_t count);
 void chf_sha256_finish(chf_sha256_state *state, uint8_t *digest);
+// How many streams one core hashes at once, from 1 to 8.
+int chf_sha256_lanes(void);
+// Adds `count` of its own bytes to each state.
+void chf_sha256_update_each(chf_sha256_state *states, const void *const *bytes, int streams, size_t count);
 
 // P-256 keys. A private key is a number of 32 bytes, and a public key is a point of 65 bytes (SEC 1, uncompressed).
 // The point of a private key: 1, or 0 if the number is no key.

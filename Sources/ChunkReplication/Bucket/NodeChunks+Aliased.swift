@@ -17,7 +17,7 @@ extension NodeChunks {
                         ? ModelReader.chunks(of: record, rows: rows) : []
                 }
             }
-            try await forEach(chunks, window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax) {
+            try await forEach(chunks, window: ChunkLimits.peerChunks.lowerBound) {
                 [self] (id) throws(HoldfastError) in
                 guard hasRoom.withLock({ $0 }), let bytes = try await absentBytes(of: id, readsBucket: readsBucket)
                 else { return }

@@ -11,16 +11,23 @@ struct PackedGet: Sendable {
         case pack
         /// A base follows.
         case subtract
+        /// It chooses a base itself, if it knows one. Only members get that, and release 0.2.0 refuses it.
+        case offer
     }
+
+    /// This byte and the chosen base stand before the `WireChunk`. No packed form begins with it.
+    static let baseMark: UInt8 = 0xff
 
     var chunk: ChunkGet
     /// Whether the node should pack a chunk that it has stored raw. With a base, it always does.
     var packs: Bool
     /// A chunk that the asker has, and that may resemble this one.
     var base: ChunkID?
+    /// Whether the node may choose the base.
+    var takesAnyBase = false
 
     var encoded: ByteBuffer {
-        let effort: Effort = base != nil ? .subtract : packs ? .pack : .none
+        let effort: Effort = base != nil ? .subtract : packs ? .pack : takesAnyBase ? .offer : .none
         var buffer = ByteBuffer(bytes: [effort.rawValue] + (base?.bytes ?? []))
         buffer.writeImmutableBuffer(chunk.encoded)
         return buffer
@@ -32,7 +39,9 @@ struct PackedGet: Sendable {
             throw HoldfastError(.invalidArgument, "The request does not say in which form. Check the client.")
         }
         let base = effort == .subtract ? rest.readBytes(length: Digest.byteCount).flatMap { ChunkID($0) } : nil
-        return PackedGet(chunk: try ChunkGet.decode(rest), packs: effort != .none, base: base)
+        return PackedGet(
+            chunk: try ChunkGet.decode(rest), packs: effort == .pack || effort == .subtract, base: base,
+            takesAnyBase: effort == .offer)
     }
 }
 

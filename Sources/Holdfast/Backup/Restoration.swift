@@ -389,7 +389,8 @@ struct Restoration: Sendable {
     ) async throws(HoldfastError) {
         progress.begin(items.count)
         try await ChunkCopy<(reference: ObjectReference, place: Place)>(
-            window: BackupLimits.window, rate: rate, id: { $0.reference.hash },
+            window: TransferWindow(chunks: BackupLimits.copyChunks), rate: rate,
+            id: { $0.reference.hash }, length: { reader.storedBytes(of: $0.reference.name) },
             isThere: { (item) throws(HoldfastError) in
                 guard try await isThere(item.reference.hash) else { return false }
                 progress.add(0)

@@ -24,6 +24,8 @@ final class BucketLink: BucketPlane {
     /// A probe may take this much longer than the last one.
     private static let probeWait = TimeAmount.seconds(6)
 
+    let writes = TransferWindow(chunks: ChunkLimits.bucketWriteChunks)
+    private let reads = TransferWindow(chunks: ChunkLimits.bucketReadChunks)
     private let secretsFile: SecretsFile
     private let state = Mutex(State())
     /// Slow listings must not take the probes' connections.
@@ -105,8 +107,13 @@ final class BucketLink: BucketPlane {
     // MARK: Reading
 
     func read(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) -> ByteBuffer {
-        try await ask(record, for: row.object.chunk) { (bucket) throws(HoldfastError) in
-            try await bucket.read(row.object)
+        try await ask(record, for: row.object.chunk) { [reads] (bucket) throws(HoldfastError) in
+            let cost = try await reads.take(Int(clamping: row.rawBytes))
+            defer { reads.give(cost) }
+            let begun = NIODeadline.now()
+            let bytes = try await bucket.read(row.object)
+            reads.moved(bytes.readableBytes, since: begun)
+            return bytes
         }
     }
 

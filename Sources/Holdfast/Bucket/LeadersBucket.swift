@@ -31,8 +31,17 @@ struct LeadersBucket: OpenBucket {
         try await node.refusing { () throws(HoldfastError) in
             if let source { return try await bucket.store(try await bucket.read(source), as: object) }
             guard let bytes = try await node.chunks.obtain(object.chunk) else { return nil }
-            return try await bucket.store(bytes, as: object)
+            let begun = NIODeadline.now()
+            let row = try await bucket.store(bytes, as: object)
+            link?.writes.moved(bytes.readableBytes, since: begun)
+            return row
         }
+    }
+
+    func window(for chunks: [ChunkID]) async -> Int? {
+        // The longest ones might all be under way together.
+        let lengths = await node.chunks.keeper.lengths(of: chunks).map { $0 ?? .max }
+        return link?.writes.width(for: lengths.sorted(by: >))
     }
 
     func row(of object: BucketObject) async throws(Refusal) -> BucketRow? {

@@ -19,6 +19,8 @@ enum Outage: Sendable, Equatable {
         case closed
         /// Nothing answers; the sentence says why.
         case silent(String)
+        /// Nothing has answered in time. A crowd may keep the node busy.
+        case late(String)
         /// A node is there. It has no leader, and reaches too few voters.
         case noQuorum(String)
     }
@@ -72,6 +74,8 @@ enum Outage: Sendable, Equatable {
                 } catch {
                     if error.isRefusedHello {
                         found(error.error.code == .unauthenticated ? .closed : .alive)
+                    } else if !error.isAnswer, .now() >= deadline {
+                        found(.late(error.error.message))
                     } else {
                         found(error.isAnswer ? .alive : .silent(error.error.message))
                     }

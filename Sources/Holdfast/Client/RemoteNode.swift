@@ -14,6 +14,8 @@ struct CallFailure: Error {
     var isAnswer = false
     /// A node is there, but it did not accept the connection.
     var isRefusedHello = false
+    /// Nobody listens at the address.
+    var isGone = false
 }
 
 /// Who answers requests: a node across the network, or the one in this process.
@@ -38,11 +40,14 @@ final class RemoteNode: RequestTarget {
         case dialling([CheckedContinuation<Result<RequestChannel, TransportError>, Never>])
         /// Once the channel has ended, this counts as `idle`.
         case open(RequestChannel)
+        /// The node has no room for a bulk connection. Calls fail without a dial until this time.
+        case refused(TransportError, until: NIODeadline)
         case closed
     }
 
     let endpoint: Endpoint
     private let lines: [Purpose: Mutex<Line>.Box]
+    private let extras: ExtraConnections
     private let loops: ClientLoops
     private let settings: TransportSettings
     private let greeting: @Sendable (Purpose, _ chain: [[UInt8]]) -> Result<Hello, TransportError>
@@ -69,6 +74,7 @@ final class RemoteNode: RequestTarget {
         self.check = check
         self.onRefusal = onRefusal
         lines = [.request: .init(.idle), .bulk: .init(.idle)]
+        extras = ExtraConnections(threads: loops.bulk.all.count)
     }
 
     func call(
@@ -93,7 +99,26 @@ final class RemoteNode: RequestTarget {
     private func send(
         _ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline
     ) async throws(CallFailure) -> ByteBuffer {
-        let channel = try await channel(kind.purpose, deadline: deadline)
+        let first = try await channel(kind.purpose, deadline: deadline)
+        let channel = kind.purpose == .bulk ? leastBusy(besides: first) : first
+        do throws(CallFailure) {
+            return try await send(kind, body, over: channel, deadline: deadline)
+        } catch {
+            // An extra connection may have given way to another client. And only the connection on which a pull has begun
+            // may finish a version that was deleted meanwhile. Every bulk request may be repeated.
+            let mayWork = error.isAnswer ? error.error.code == .notFound && kind != .putChunk : channel.isClosed
+            guard channel !== first, mayWork, .now() < deadline else { throw error }
+            return try await send(kind, body, over: first, deadline: deadline)
+        }
+    }
+
+    private func send(
+        _ kind: FrameKind, _ body: ByteBuffer, over channel: RequestChannel, deadline: NIODeadline
+    ) async throws(CallFailure) -> ByteBuffer {
+        // Chunks that compress well make a window grow on a slow link too.
+        if kind.purpose == .bulk, extras.isFast || channel.outstandingCount >= ChunkLimits.peerChunks.lowerBound {
+            channel.allowOvertime()
+        }
         let result = await withUnsafeContinuation { (continuation: AnswerContinuation) in
             do throws(TransportError) {
                 if kind == .putChunk {
@@ -114,7 +139,9 @@ final class RemoteNode: RequestTarget {
             }
         }
         switch result {
-        case .success(let answer): return try Self.payload(of: answer)
+        case .success(let answer):
+            if kind.purpose == .bulk { extras.moved(body.readableBytes + answer.payload.readableBytes) }
+            return try Self.payload(of: answer)
         case .failure(let error): throw failure(error)
         }
     }
@@ -152,8 +179,18 @@ final class RemoteNode: RequestTarget {
         _ = try await channel(.request, deadline: deadline)
     }
 
+    /// Tells `heard` whether a node runs at this address. See `Knock`.
+    func knock(_ heard: @escaping @Sendable (Bool) -> Void) {
+        guard !endpoint.isSocket, loops.dials.begin() else { return }
+        Knock.send(to: endpoint, on: loops.request, patience: .milliseconds(Router.attemptMilliseconds)) { [loops] in
+            heard($0)
+            loops.dials.end()
+        }
+    }
+
     /// Closes the connections; calls under way, those that wait for a connection among them, and later ones fail.
     func close() {
+        extras.close()
         for line in lines.values {
             let before = line.mutex.withLock { line in
                 defer { line = .closed }
@@ -162,7 +199,7 @@ final class RemoteNode: RequestTarget {
             switch before {
             case .open(let channel): channel.close()
             case .dialling(let waiting): for continuation in waiting { continuation.resume(returning: Self.isClosed) }
-            case .idle, .closed: break
+            case .idle, .refused, .closed: break
             }
         }
     }
@@ -216,12 +253,13 @@ final class RemoteNode: RequestTarget {
             return open
         }
         let result = await withCheckedContinuation { (continuation: LineContinuation) in
-            enum Step { case dial, wait, have(RequestChannel), closed }
+            enum Step { case dial, wait, have(RequestChannel), fail(TransportError) }
             let step = line.mutex.withLock { line -> Step in
                 switch line {
                 case .open(let channel) where !channel.isClosed: return .have(channel)
-                case .closed: return .closed
-                case .idle, .open:
+                case .closed: return .fail(Self.closed)
+                case .refused(let error, let until) where .now() < until: return .fail(error)
+                case .idle, .open, .refused:
                     line = .dialling([continuation])
                     return .dial
                 case .dialling(let waiting):
@@ -232,7 +270,7 @@ final class RemoteNode: RequestTarget {
             switch step {
             case .wait: break
             case .have(let channel): continuation.resume(returning: .success(channel))
-            case .closed: continuation.resume(returning: Self.isClosed)
+            case .fail(let error): continuation.resume(returning: .failure(error))
             case .dial: dial(purpose, line, deadline: deadline)
             }
         }
@@ -246,29 +284,15 @@ final class RemoteNode: RequestTarget {
         guard loops.dials.begin() else { return close() }
         Task {
             defer { loops.dials.end() }
-            var result: Result<RequestChannel, TransportError>
-            do throws(TransportError) {
-                let channel = try await RequestChannel.dial(
-                    endpoint, purpose: purpose, greeting: { [greeting] in greeting(purpose, $0) },
-                    on: loops.loop(for: purpose), settings: settings,
-                    deadline: max(deadline - .now(), .milliseconds(100)))
-                if let refusal = impostor(on: channel.connection) ?? check(channel.connection.peer) {
-                    channel.close(.local("\(refusal)"))
-                    result = .failure(refusal)
-                } else {
-                    result = .success(channel)
-                }
-            } catch {
-                switch error {
-                case .untrusted, .refused(.unauthenticated, _): onRefusal()
-                default: break
-                }
-                result = .failure(error)
-            }
-            let made = result
+            let made = await open(purpose, deadline: deadline)
             let waiting = line.mutex.withLock { line -> [LineContinuation]? in
                 guard case .dialling(let waiting) = line else { return nil }
-                if case .success(let channel) = made { line = .open(channel) } else { line = .idle }
+                line = .idle
+                if case .success(let channel) = made { line = .open(channel) }
+                // A crowd that asked again at once would keep the node busy with handshakes.
+                if purpose == .bulk, case .failure(let error) = made, case .refused(.overloaded, _) = error {
+                    line = .refused(error, until: .now() + .milliseconds(.random(in: 1_000...6_000)))
+                }
                 return waiting
             }
             guard let waiting else {
@@ -277,6 +301,56 @@ final class RemoteNode: RequestTarget {
                 return
             }
             for continuation in waiting { continuation.resume(returning: made) }
+        }
+    }
+
+    /// The bulk connection for the next request. An older node would close the first connection of a member for others.
+    private func leastBusy(besides first: RequestChannel) -> RequestChannel {
+        guard first.connection.peer.featureVersion >= FeatureVersion.fifth else { return first }
+        let (channel, dials) = extras.pick(besides: first)
+        for _ in 0..<dials where loops.dials.begin() {
+            Task {
+                defer { loops.dials.end() }
+                let made = await open(.bulk, isExtra: true, deadline: .now() + settings.handshakeDeadline)
+                if case .success(let extra) = made {
+                    // Behind a load balancer, the address may lead to another node.
+                    let (peer, known) = (extra.connection.peer, first.connection.peer)
+                    if (peer.nodeID, peer.incarnation) == (known.nodeID, known.incarnation) { return extras.add(extra) }
+                    extra.close()
+                }
+                settings.logger.debug("This process does without an extra connection.", metadata: ["peer": "\(name)"])
+                extras.add(nil)
+            }
+        }
+        return channel
+    }
+
+    /// Makes a connection, and checks who has answered.
+    private func open(_ purpose: Purpose, isExtra: Bool = false, deadline: NIODeadline) async
+        -> Result<RequestChannel, TransportError>
+    {
+        let greet: Greeting = { [greeting] chain in
+            greeting(purpose, chain).map { hello in
+                var hello = hello
+                hello.isExtra = isExtra
+                return hello
+            }
+        }
+        do throws(TransportError) {
+            let channel = try await RequestChannel.dial(
+                endpoint, purpose: purpose, greeting: greet, on: loops.loop(for: purpose), settings: settings,
+                deadline: max(deadline - .now(), .milliseconds(100)))
+            guard let refusal = impostor(on: channel.connection) ?? check(channel.connection.peer) else {
+                return .success(channel)
+            }
+            channel.close(.local("\(refusal)"))
+            return .failure(refusal)
+        } catch {
+            switch error {
+            case .untrusted, .refused(.unauthenticated, _): onRefusal()
+            default: break
+            }
+            return .failure(error)
         }
     }
 
@@ -331,6 +405,7 @@ final class RemoteNode: RequestTarget {
             error: HoldfastError(code, error.sentence(about: name), details: ["endpoint": name]),
             mayHaveHappened: error.mayHaveHappened)
         if case .refused = error { failure.isRefusedHello = true }
+        if case .connectionRefused = error { failure.isGone = true }
         return failure
     }
 }
@@ -355,15 +430,19 @@ extension Mutex where Value: ~Copyable {
     }
 }
 
-/// The event loops of a process' outgoing requests: small ones on one, chunks on the other.
+/// The event loops of a process' outgoing requests: small ones on one, chunks on the others.
 struct ClientLoops: Sendable {
     let request: any EventLoop
-    let bulk: any EventLoop
+    let bulk: Rotation<any EventLoop>
     /// Accepts connections and does the TLS of clients; nil in a process that has no port.
     var clients: (any EventLoop)?
     let dials = PendingDials()
 
-    func loop(for purpose: Purpose) -> any EventLoop { purpose == .bulk ? bulk : request }
+    init(request: any EventLoop, bulk: [any EventLoop], clients: (any EventLoop)? = nil) {
+        (self.request, self.bulk, self.clients) = (request, Rotation(bulk), clients)
+    }
+
+    func loop(for purpose: Purpose) -> any EventLoop { purpose == .bulk ? bulk.next() : request }
 }
 
 extension CallFailure: CustomStringConvertible {

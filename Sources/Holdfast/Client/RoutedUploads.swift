@@ -4,6 +4,7 @@ internal import NIOCore
 internal import ReplicaCore
 internal import Storage
 internal import Synchronization
+internal import Transport
 
 /// The upload plane over the router: commands to the leader, chunk bytes to the node that answers.
 struct RoutedUploads: UploadPlane {
@@ -29,6 +30,8 @@ struct RoutedUploads: UploadPlane {
         history = store.router.history
     }
 
+    private static let crowdedUploads = AccessLimits.uploadsMax / 2
+
     private var router: Router { store.router }
     /// A chunk or a publish may take as long as the slowest disk; the caller's patience is per step.
     private var patience: TimeAmount { .seconds(30) }
@@ -37,16 +40,23 @@ struct RoutedUploads: UploadPlane {
     func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64 = 0) async throws(HoldfastError)
         -> UploadOpening
     {
-        let deadline = store.deadline
+        var deadline = store.deadline
         while true {
+            var isOpen = false
             do throws(HoldfastError) {
                 let outcome = try await repeated(.uploadBegin(upload, name: name, version: version))
                 guard case .upload(let info) = outcome else { throw HoldfastError.unexpected(outcome) }
+                isOpen = true
                 let session = router.session?.id
                 if info.statedBytes != bytes { try await reserve(bytes, for: info) }
                 return .open(number: info.number, session: session)
             } catch {
-                // The other site took over between the two commands.
+                // Too many uploads may be open. A full disk would have details.
+                if error.code == .resourceExhausted, !isOpen, error.details.isEmpty, try await waitsForPlace() {
+                    deadline = store.deadline
+                    continue
+                }
+                // The other site took over between the two commands, or another push took the empty upload's place.
                 if error.code == .notFound, NIODeadline.now() < deadline { continue }
                 // The upload was published, or it is open for another version.
                 guard error.code == .alreadyExists,
@@ -55,6 +65,22 @@ struct RoutedUploads: UploadPlane {
                 return .published
             }
         }
+    }
+
+    /// Waits until one of the open uploads has ended. Returns false if they are few, or if none moves within the timeout.
+    private func waitsForPlace() async throws(HoldfastError) -> Bool {
+        var (seen, deadline) = (Set(try await store.uploads()), store.deadline)
+        while .now() < deadline, seen.count > Self.crowdedUploads {
+            do { try await Task.sleep(for: .milliseconds(.random(in: 1_000...3_000))) } catch { return false }
+            let open = Set(try await store.uploads())
+            if !Set(seen.map(\.upload)).isSubset(of: open.map(\.upload)) { return true }
+            if open != seen { (seen, deadline) = (open, store.deadline) }
+        }
+        return false
+    }
+
+    func isCrowded() async throws(HoldfastError) -> Bool {
+        try await store.uploads().count > Self.crowdedUploads
     }
 
     private func reserve(_ bytes: UInt64, for upload: UploadInfo) async throws(HoldfastError) {
@@ -156,11 +182,11 @@ struct RoutedUploads: UploadPlane {
     }
 
     private func send(_ kind: FrameKind, _ put: ChunkPut, _ bytes: ByteBuffer) async throws(HoldfastError) {
-        var body = ByteBuffer()
-        body.reserveCapacity(Int(ChunkPut.headBytes) + bytes.readableBytes)
+        var body = PayloadPool.shared.take(Int(ChunkPut.headBytes) + bytes.readableBytes)
         if kind == .putChunk { RequestHead.encode(deadline: .now() + patience, into: &body) }
         put.encode(into: &body)
         body.writeImmutableBuffer(bytes)
+        PayloadPool.shared.keep(body)
         wire.add(bytes.readableBytes)
         do throws(HoldfastError) {
             _ = try await BucketDelay.outlasting { () async throws(HoldfastError) in

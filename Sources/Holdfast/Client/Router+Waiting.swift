@@ -17,28 +17,49 @@ extension Router {
     private static let tick = TimeAmount.milliseconds(50)
     /// Most requests are answered within 0.15 s. Only slower ones cost the nodes any further questions.
     private static let ticksBeforeLooking = 3
+    /// After each false alarm, a client that is at work waits four times as long, up to 5 s.
+    private static let ticksBeforeLookingMax = 100
+    /// A node that has not ended a handshake by now is asked whether it runs at all, and then again every 3 s.
+    private static let ticksBeforeKnocking = 6
+    private static let ticksBetweenKnocks = 60
     /// An ordinary election is over after 0.6 s, and nobody needs to hear of it.
     private static let ticksBeforeReporting = 12
     /// After 1.3 s a node has waited its whole second for the others, and there is time left to end within two.
     private static let ticksBeforeGivingUp = 26
 
+    /// With so many threads ready to run on each core, a late answer says nothing about the node.
+    private static let crowdedLoad = 16
+
     /// See `Store.observeWaiting`.
     func observeWaiting(failsFast: Bool, report: @Sendable (Delay?) -> Void) async {
-        var ticks = 0
+        var (ticks, patience) = (0, Self.ticksBeforeLooking)
         var ended = requests.endedCount
         while await Self.sleeps(Self.tick) {
             ticks = requests.isWaiting && requests.endedCount == ended ? ticks + 1 : 0
             ended = requests.endedCount
-            guard ticks >= Self.ticksBeforeLooking else { continue }
-            await explainWait(after: ended, failsFast: failsFast, report: report)
+            guard ticks >= patience else { continue }
+            if isInCrowd {
+                guard await Self.sleeps(.seconds(1)) else { return }
+                continue
+            }
+            await explainWait(after: ended, since: .now() - Self.tick * ticks, failsFast: failsFast, report: report)
             report(nil)
+            if quorumRequests.endedCount > 0 { patience = min(4 * patience, Self.ticksBeforeLookingMax) }
         }
     }
 
+    /// Whether the wait has a known cause. A look costs each node a handshake, so a crowd's looks would keep it out.
+    private var isInCrowd: Bool {
+        let (isDown, isFull) = state.withLock { (2 * $0.gone.count > $0.targets.count, $0.crowdedUntil > .now()) }
+        return !isDown && (isFull || MachineLoad.exceeds(Self.crowdedLoad))
+    }
+
     /// Looks at all nodes until more than `ended` requests have ended, or until it gives up.
-    private func explainWait(after ended: Int, failsFast: Bool, report: @Sendable (Delay?) -> Void) async {
+    private func explainWait(
+        after ended: Int, since began: NIODeadline, failsFast: Bool, report: @Sendable (Delay?) -> Void
+    ) async {
         let findings = Mutex<[String: Outage.Finding]>.Box([:])
-        let began = NIODeadline.now() - Self.tick * Self.ticksBeforeLooking
+        let knocks = Mutex<[String: Bool]>.Box([:])
         await withDiscardingTaskGroup { group in
             defer { group.cancelAll() }
             var ticks = Self.ticksBeforeLooking
@@ -46,15 +67,23 @@ extension Router {
                 for node in newLookouts(beside: findings.mutex.withLock { Set($0.keys) }) {
                     // An address that a node has just named has had no time to answer.
                     let first: Outage.Finding =
-                        ticks == Self.ticksBeforeLooking ? .silent("No node answers at \(node.name).") : .alive
+                        ticks == Self.ticksBeforeLooking ? .late("No node answers at \(node.name).") : .alive
                     findings.mutex.withLock { $0[node.name] = first }
                     group.addTask {
                         await Outage.look(at: node) { found in findings.mutex.withLock { $0[node.name] = found } }
                     }
                 }
                 ticks += 1
+                var found = findings.mutex.withLock { $0 }
+                for case (let name, .late(let sentence)) in found {
+                    // A node that has answered before counts as alive until a knock has failed.
+                    if ticks == Self.ticksBeforeKnocking { knocks.mutex.withLock { $0[name] = false } }
+                    found[name] = knocks.mutex.withLock { $0[name] } != false ? .alive : .silent(sentence)
+                    guard ticks % Self.ticksBetweenKnocks == Self.ticksBeforeKnocking else { continue }
+                    let node = state.withLock { $0.targets.first { $0.name == name } as? RemoteNode }
+                    node?.knock { isAnswered in knocks.mutex.withLock { $0[name] = isAnswered } }
+                }
                 guard ticks > Self.ticksBeforeReporting else { continue }
-                let found = findings.mutex.withLock { $0 }
                 let ofPrimary = outageOfPrimary(found)
                 let outage = ofPrimary ?? Outage(found)
                 passOverSilentNodes(found)
@@ -65,7 +94,7 @@ extension Router {
                     return close(because: error)
                 }
                 report(Delay(milliseconds: Int((.now() - began).nanoseconds / 1_000_000), reason: error?.message))
-            } while await Self.sleeps(Self.tick) && requests.endedCount == ended
+            } while await Self.sleeps(Self.tick) && requests.endedCount == ended && !isInCrowd
         }
         state.withLock { $0.outage = nil }
     }

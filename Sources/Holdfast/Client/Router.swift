@@ -59,6 +59,10 @@ final class Router: Sendable {
         var current: [String: NIODeadline] = [:]
         /// Why requests wait, as long as somebody observes them and has found a reason.
         var outage: Outage?
+        /// Until then, requests probably wait because other clients have all bulk connections.
+        var crowdedUntil = NIODeadline.distantPast
+        /// The addresses at which nobody has listened at the last failure.
+        var gone: Set<String> = []
         /// What requests fail with once the router is closed.
         var closure = Router.closed
         /// The router's own session under nil, and those of the tokens for which it acts.
@@ -83,6 +87,8 @@ final class Router: Sendable {
 
     /// The longest that one attempt waits before another node is asked.
     static let attemptMilliseconds: Int64 = 3_000
+    /// The longest that a transfer waits for a bulk connection while other clients have them all.
+    private static let roomPatience = TimeAmount.hours(1)
     /// A client that lives no longer than this need not learn.
     static let firstLearningPause = TimeAmount.seconds(1)
 
@@ -169,17 +175,16 @@ final class Router: Sendable {
         if isRead, !needsNewest { keepReader() }
         return try await ask(
             route, isWrite: isWrite, needsQuorum: needsQuorum, deadline: deadline, in: history ?? self.history,
-            isSpread: isRead && needsNewest
+            isSpread: isRead && needsNewest, waitsForRoom: kind.purpose == .bulk && learns
         ) {
-            (target, firstTryEnd) throws(CallFailure) in
-            let deadline = firstTryEnd ?? deadline
+            (target, deadline, isSpread) throws(CallFailure) in
             if needsNewest {
                 try await self.tellEpoch(target, deadline: deadline)
             } else if isOfPrimary || kind == .range {
                 self.state.withLock { $0.staleReader = target.name }
             }
             let answer = try await target.call(sentKind, sentBody, deadline: min(deadline, .now() + attempt))
-            let stays = isRead && needsNewest ? self.readerAnswered(target) || firstTryEnd == nil : true
+            let stays = isRead && needsNewest ? self.readerAnswered(target) || !isSpread : true
             self.answered(target, stays ? route : nil)
             if needsNewest { self.answeredAsPrimary(target) }
             return answer
@@ -196,7 +201,7 @@ final class Router: Sendable {
         }
         keepReader()
         return try await ask(.any, isWrite: false, needsQuorum: false, deadline: deadline, in: history) {
-            (target, _) throws(CallFailure) in
+            (target, deadline, _) throws(CallFailure) in
             self.state.withLock { $0.staleReader = target.name }
             return (target, try await target.watch(request, deadline: deadline, take: take))
         }
@@ -205,9 +210,11 @@ final class Router: Sendable {
     /// Asks one node after the other until one answers, `Attempts` gives up, or the deadline passes.
     ///
     /// - Parameter isSpread: first tries the node whose turn it is. For that try, `call` gets an earlier deadline.
+    /// - Parameter waitsForRoom: the time does not count while the nodes say that they are full. `call` then gets a later deadline.
     private func ask<Answer: Sendable>(
         _ route: Route, isWrite: Bool, needsQuorum: Bool, deadline: NIODeadline, in history: ClientHistory,
-        isSpread: Bool = false, _ call: (any RequestTarget, NIODeadline?) async throws(CallFailure) -> Answer
+        isSpread: Bool = false, waitsForRoom: Bool = false,
+        _ call: (any RequestTarget, NIODeadline, _ isSpread: Bool) async throws(CallFailure) -> Answer
     ) async throws(HoldfastError) -> Answer {
         requests.begun.add(1, ordering: .relaxed)
         if needsQuorum { quorumRequests.begun.add(1, ordering: .relaxed) }
@@ -217,12 +224,15 @@ final class Router: Sendable {
         }
         if isSpread, let target = await reader(in: history, deadline: deadline) {
             do throws(CallFailure) {
-                return try await call(target, .now() + .nanoseconds((deadline - .now()).nanoseconds / 2))
+                return try await call(target, .now() + .nanoseconds((deadline - .now()).nanoseconds / 2), true)
             } catch {
                 try readerFailed(target, error)
             }
         }
         var attempts = Attempts(isWrite: isWrite)
+        let begun = NIODeadline.now()
+        let patience = deadline - begun
+        var deadline = deadline
         while true {
             await seat?.fill(with: self, deadline: deadline)
             let target: any RequestTarget
@@ -232,9 +242,10 @@ final class Router: Sendable {
                 throw attempts.outcome(after: error)
             }
             do throws(CallFailure) {
-                return try await call(target, nil)
+                return try await call(target, deadline, false)
             } catch {
                 if error.isAnswer { history.answered() }
+                state.withLock { _ = error.isGone ? $0.gone.update(with: target.name) : $0.gone.remove(target.name) }
                 let isFollowed = error.error.code == .fenced && follow(error.error, from: target.name)
                 let next = attempts.failed(
                     error, at: target.name, isFollowed: isFollowed, others: others(for: route),
@@ -242,6 +253,10 @@ final class Router: Sendable {
                 if case .giveUp(let error) = next { throw error }
                 // A follower waits for its turn. If hundreds of them moved on, they would all come to the leader.
                 if seat != nil, error.isRefusedHello, error.error.code == .overloaded { throw error.error }
+                if waitsForRoom, error.isRefusedHello, error.error.code == .overloaded {
+                    deadline = max(deadline, min(.now() + patience, begun + Self.roomPatience))
+                    state.withLock { $0.crowdedUntil = .now() + .seconds(10) }
+                }
                 seat?.leave(target.name)
                 let isNamed = failed(target, error.error)
                 if case .askElsewhere = next { continue }

@@ -1,7 +1,7 @@
 internal import ReplicaCore
 
 extension Store {
-    /// The version whose chunks a push pairs with its own, so that the other site fetches differences: the one that the
+    /// The version whose chunks a push pairs with its own, so that other nodes fetch differences: the one that the
     /// caller has named, or else the latest one of the same name. A base that cannot be used fails no push.
     func base(
         _ named: ModelReference?, of name: String, warnings: inout [PushWarning]

@@ -119,7 +119,7 @@ final class Doorway: Sendable {
         for (place, endpoint) in endpoints.enumerated() {
             do throws(TransportError) {
                 return try await Listener.bind(
-                    endpoint, controlLoop: loops.request, bulkLoop: loops.bulk, clientLoop: loops.clients,
+                    endpoint, controlLoop: loops.request, bulkLoops: loops.bulk.all, clientLoop: loops.clients,
                     settings: settings,
                     admit: { self.admit($0, $1) })
             } catch {

@@ -3,16 +3,18 @@ internal import NIOCore
 internal import ReplicaCore
 internal import Transport
 
-/// One accepted bulk connection, on the bulk loop: chunks in and out, several at a time.
+/// One accepted bulk connection, on a bulk loop: chunks in and out, several at a time.
 ///
 /// A request is under way until the kernel has taken its whole answer. So a client that does not read its answers holds few open files and
 /// little memory.
 ///
 /// `@unchecked Sendable`: every variable is touched only on the connection's loop.
 final class BulkConnection: ConnectionHandler, @unchecked Sendable {
-    /// How many requests of one connection may be under way. Until one of them ends, nothing more is read. Each may have a chunk's file
-    /// open: see `ResourceBudget.chunkFiles`.
-    private static let underWayMax = 4
+    /// The bytes of one connection's requests that may be under way. Until one of them ends, nothing more is read. A request
+    /// that may have a chunk's file open counts as the largest: see `ResourceBudget.chunkFiles`.
+    private static let underWayMax = 4 * answerBytesMax
+    /// What a request counts that waits for a small object of the bucket.
+    private static let smallBytes = 256 << 10
     /// The most memory that an answer takes.
     private static let answerBytesMax = TransportLimits.bulkPayloadBytesMax
 
@@ -47,7 +49,15 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         // Counts the longest answer until the real one is there.
         let reserved = FrameKind(rawValue: header.kind) == .putChunk ? 0 : Self.answerBytesMax
         account?.answer(reserved)
-        underWay += 1
+        underWay += Self.answerBytesMax
+        let freed = NIOLoopBoundBox(0, eventLoop: connection.eventLoop)
+        @Sendable func shrink() {
+            connection.eventLoop.execute {
+                freed.value = Self.answerBytesMax - Self.smallBytes
+                self.account?.answer(-freed.value)
+                self.release(freed.value)
+            }
+        }
         account?.setInUse(true)
         if isFull {
             isReadHeld = true
@@ -58,16 +68,16 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             let answer: BulkAnswer
             do throws(HoldfastError) {
                 try Self.check(FrameKind(rawValue: header.kind), in: service.table, gate)
-                answer = try await carryOut(header, payload)
+                answer = try await carryOut(header, payload, shrink)
             } catch {
                 answer = .failure(error)
             }
             if !gate.sender.isMember { times.add(since: arrival) }
             connection.eventLoop.execute {
                 account?.carryOut(-cost)
-                account?.answer(-reserved)
+                account?.answer(freed.value - reserved)
                 Self.send(answer, id: header.id, over: connection)
-                connection.whenSent { self.sent() }
+                connection.whenSent { self.release(Self.answerBytesMax - freed.value) }
             }
         }
     }
@@ -75,15 +85,15 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     /// Whether the connection has enough requests under way. One request always goes on, so that the connection is read
     /// again in the end. It may have more of them only while all clients together leave room for one chunk on every connection.
     private var isFull: Bool {
-        guard let budget = account?.budget else { return underWay >= Self.underWayMax }
-        return underWay >= Self.underWayMax || (underWay > 0 && budget.bytes > budget.bytesMax / 8)
+        let isScarce = account.map { $0.budget.bytes > $0.budget.bytesMax / 8 } ?? false
+        return underWay + Self.answerBytesMax > Self.underWayMax || (underWay > 0 && isScarce)
     }
 
     func closed(_ connection: Connection, _ reason: CloseReason) { self.connection = nil }
 
-    /// The kernel has taken an answer. Reads on if there is room for more requests.
-    private func sent() {
-        underWay -= 1
+    /// The kernel has taken an answer, or that will be small. Reads on if there is room for more requests.
+    private func release(_ bytes: Int) {
+        underWay -= bytes
         if underWay == 0 { account?.setInUse(false) }
         guard isReadHeld, !isFull else { return }
         isReadHeld = false
@@ -116,7 +126,9 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         }
     }
 
-    private func carryOut(_ header: FrameHeader, _ payload: ByteBuffer) async throws(HoldfastError) -> BulkAnswer {
+    private func carryOut(_ header: FrameHeader, _ payload: ByteBuffer, _ shrink: () -> Void)
+        async throws(HoldfastError) -> BulkAnswer
+    {
         var body = payload
         let deadline = try RequestHead.decode(&body)
         var (kind, gate) = (FrameKind(rawValue: header.kind), self.gate)
@@ -133,16 +145,29 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             }
             try gate.serve(file.rawBytes, of: model)
             return .file(file)
-        case .getPacked: return try await answer(try PackedGet.decode(body), gate, deadline: deadline)
+        case .getPacked: return try await answer(try PackedGet.decode(body), gate, deadline: deadline, shrink)
         default: return .payload(try await Self.answer(kind, body, deadline: deadline, gate, pulls))
         }
     }
 
-    private func answer(_ get: PackedGet, _ gate: ChunkGate, deadline: NIODeadline) async throws(HoldfastError)
+    private func answer(_ get: PackedGet, _ gate: ChunkGate, deadline: NIODeadline, _ shrink: () -> Void)
+        async throws(HoldfastError)
         -> BulkAnswer
     {
         let model = try await pulls.allow(get.chunk, at: gate, deadline: deadline)
         let file = try await gate.file(of: get.chunk.id)
+        var opening = ByteBuffer()
+        let chunks = gate.parts.chunks
+        if file == nil, get.base == nil, await chunks.length(of: get.chunk.id) ?? .max < Self.smallBytes { shrink() }
+        if get.takesAnyBase, gate.sender.isMember, let base = try await chunks.keeper.likeness(of: get.chunk.id) {
+            opening.writeBytes([PackedGet.baseMark] + base.bytes)
+            let made = try await chunks.packing(
+                of: get.chunk.id, base: base, caches: false, fetches: false, deadline: deadline)
+            if let packed = made.bytes {
+                opening.writeImmutableBuffer(packed)
+                return .payload(opening)
+            }
+        }
         if get.base != nil || (get.packs && file?.isPacked != true),
             let packed = try await gate.packed(get, in: model, deadline: deadline)
         {
@@ -154,7 +179,8 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             return .payload(answer)
         }
         try gate.serve(file.rawBytes, of: model)
-        return .file(file, opening: file.isPacked ? ByteBuffer() : WireChunk.rawMark)
+        if !file.isPacked { opening.writeImmutableBuffer(WireChunk.rawMark) }
+        return .file(file, opening: opening)
     }
 
     private static func chunkID(in body: ByteBuffer) -> ChunkID? {

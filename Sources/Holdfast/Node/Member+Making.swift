@@ -32,7 +32,7 @@ extension Engine.Settings {
 extension ChunkOptions {
     init(
         _ configuration: NodeConfiguration, _ space: SpaceWatch, in directory: DataDirectory, _ state: MemberState,
-        _ peers: Peers, _ link: BucketLink
+        _ peers: Peers, _ link: BucketLink, threads: Int
     ) {
         let node = directory.identity.node
         self.init(roomRefusal: { space.refusal(ofChunk: $0) }, isFull: { space.report.isFull })
@@ -42,6 +42,7 @@ extension ChunkOptions {
             let isActive = state.now.featureVersion >= FeatureVersion.fourth
             return isActive && directory.formatVersion >= FeatureVersion.fourth ? wanted : nil
         }
+        (writerThreads, readerThreads) = (max(writerThreads, 2 * threads), max(readerThreads, threads))
         hasLocalReaders = configuration.isEmbedded
         lookAtDisk = { space.measureNow() }
         (bucket, cacheBytes, roomBytes) = (link, configuration.cacheBytes, { space.roomBytes })

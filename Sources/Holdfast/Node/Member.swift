@@ -21,6 +21,7 @@ final class Member: Sendable {
     let stores: MemberStores
     let inbox: Inbox
     let router: Router
+    let dials: PendingDials
     let chunks: NodeChunks
     /// The address that this node gives to others.
     let endpoint: String
@@ -132,7 +133,7 @@ final class Member: Sendable {
         self.stores = stores
         self.inbox = inbox
         self.logger = logger
-        self.listener = listener
+        (self.listener, dials) = (listener, loops.dials)
         joinsByItself = !configuration.join.isEmpty
         tickMilliseconds = configuration.heartbeatMilliseconds
         replacing = (UInt64(configuration.replaceAfterMilliseconds), UInt64(configuration.replaceGapMilliseconds))
@@ -214,8 +215,10 @@ final class Member: Sendable {
         let secretsFile = SecretsFile(path: stores.directory.layout.backupSecrets)
         let link = BucketLink(secretsFile: secretsFile)
         chunks = NodeChunks(
-            store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers),
-            options: ChunkOptions(configuration, space, in: stores.directory, state, peers, link), logger: logger)
+            store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers, state: state),
+            options: ChunkOptions(
+                configuration, space, in: stores.directory, state, peers, link, threads: loops.bulk.all.count),
+            logger: logger)
 
         // Damage and repair.
         quarantine = Quarantine(

@@ -25,7 +25,9 @@ struct MemberOpening: Sendable {
         factory: any MetricsFactory, logger: Logger
     ) throws(HoldfastError) {
         // Before anything is opened: a limit that is too low is a refusal, not a failure in the middle of the work.
-        budget = try ResourceBudget(files: ProcessLimits.raiseFiles(), mappings: ProcessLimits.mappings)
+        budget = try ResourceBudget(
+            files: ProcessLimits.raiseFiles(), mappings: ProcessLimits.mappings,
+            threads: TransferThreads.count(configuration.transferThreads))
         self.directory = directory
         self.isLocal = isLocal
         self.configuration = configuration
@@ -36,12 +38,13 @@ struct MemberOpening: Sendable {
 
     /// Returns the running member, and the threads of its connections. If it throws, nothing stays open.
     func run() async throws(HoldfastError) -> (Member, MultiThreadedEventLoopGroup) {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: isLocal ? 2 : 4)
-        let loops = ClientLoops(request: group.next(), bulk: group.next(), clients: isLocal ? nil : group.next())
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: (isLocal ? 1 : 2) * (1 + budget.threads))
+        func several() -> [any EventLoop] { (0..<budget.threads).map { _ in group.next() } }
+        let loops = ClientLoops(request: group.next(), bulk: several(), clients: isLocal ? nil : group.next())
         let inbox = Inbox(loop: loops.request)
         var settings = TransportSettings(logger: logger)
         if !isLocal {
-            settings.http = HTTPService(on: group.next()) { [webHandler] in await inbox.answer($0, orAsk: webHandler) }
+            settings.http = HTTPService(on: several()) { [webHandler] in await inbox.answer($0, orAsk: webHandler) }
         }
         settings.connectionsMax = budget.clientConnections
         settings.bulkConnectionsMax = budget.bulkConnections
@@ -97,7 +100,8 @@ struct MemberOpening: Sendable {
             }
             let listener =
                 door?.listener
-                ?? Listener(controlLoop: loops.request, bulkLoop: loops.bulk, settings: settings, admit: inbox.admit)
+                ?? Listener(
+                    controlLoop: loops.request, bulkLoops: loops.bulk.all, settings: settings, admit: inbox.admit)
             let member = Member(
                 stores: stores, inbox: inbox, configuration: configuration, loops: loops, listener: listener,
                 address: door?.address,

@@ -123,7 +123,7 @@ struct NodeServices: SiteServices {
         try await refusing { () throws(HoldfastError) in
             let router = try connections.router(to: peer)
             try await chunks.gather(ids, isEarly: isEarly, at: self) { ids throws(HoldfastError) in
-                try await connections.bases(of: ids, at: router)
+                try await connections.hints(for: ids, at: router)
             } from: { id, base throws(HoldfastError) in
                 guard leads, state.site.epoch == epoch else {
                     throw HoldfastError(

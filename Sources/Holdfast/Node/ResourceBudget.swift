@@ -9,6 +9,7 @@ internal import Transport
 /// | `chunkFiles`: 16 being taken, 8 being fetched, 4 being sent on each of 48 bulk connections | 216 | 216 |
 /// | `snapshotFiles`: a state snapshot that is sent, one that is received, and their directories | 32 | 32 |
 /// | `peerFiles`: three connections to each of 16 members | 48 | 48 |
+/// | `threadFiles` for each transfer thread but the first, and for extra connections | | 0 |
 /// | row tables held open (RocksDB's `max_open_files`): a quarter of the rest | 512 | 64 |
 /// | accepted connections | 4,864 | 88 |
 ///
@@ -19,6 +20,8 @@ package struct ResourceBudget: Sendable, Equatable {
     package static let chunkFiles = 24 + 4 * 48
     package static let snapshotFiles = 32
     package static let peerFiles = 3 * 16
+    /// Two event loops, a writer's and a reader's file, and a share of the extra connections and their files.
+    package static let threadFiles = 32
     package static let tablesMin = 64
     package static let tablesMax = 512
     package static let connectionsMin = 88
@@ -27,6 +30,8 @@ package struct ResourceBudget: Sendable, Equatable {
     /// Mappings of chunks below which a node does not start: 16 GiB of weights in chunks of 4 MiB.
     package static let chunkMappingsMin = 4_096
 
+    /// Transfer threads. A process with few files gets fewer than it wants.
+    package let threads: Int
     /// Table files that the rows store holds open.
     package let tables: Int
     /// Connections that the listener accepts.
@@ -41,7 +46,7 @@ package struct ResourceBudget: Sendable, Equatable {
     package let chunkMappings: Int
 
     /// Shares out what the system allows. Throws `resourceExhausted` with what to set where that is too little.
-    package init(files: Int, mappings: Int) throws(HoldfastError) {
+    package init(files: Int, mappings: Int, threads: Int = 1) throws(HoldfastError) {
         let fixed = Self.ownFiles + Self.chunkFiles + Self.snapshotFiles + Self.peerFiles
         let least = fixed + Self.tablesMin + Self.connectionsMin
         guard files >= least else {
@@ -56,7 +61,8 @@ package struct ResourceBudget: Sendable, Equatable {
                 "This process may have \(mappings) memory mappings, too few for a node. "
                     + "Raise the limit with: sysctl -w vm.max_map_count=1048576")
         }
-        let rest = files - fixed
+        self.threads = max(min(threads, files / 1_024), 1)
+        let rest = files - fixed - (self.threads - 1) * Self.threadFiles
         let tables = min(max(rest / 4, Self.tablesMin), Self.tablesMax)
         self.tables = tables
         connections = min(rest - tables, Self.connectionsMax)

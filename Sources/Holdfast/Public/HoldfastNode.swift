@@ -277,8 +277,9 @@ public final class HoldfastNode: Sendable {
         }
         let tokens =
             configuration.tokens.isEmpty ? try ClientTokens(finding: Token.find) : ClientTokens(configuration.tokens)
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
-        let loops = ClientLoops(request: group.next(), bulk: group.next())
+        let threads = try TransferThreads.count(configuration.transferThreads)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1 + threads)
+        let loops = ClientLoops(request: group.next(), bulk: (0..<threads).map { _ in group.next() })
         let settings = TransportSettings(logger: logger)
         let router = Router(targets, learns: true, logger: logger) {
             tokens.remote($0, loops: loops, settings: settings, history: $1)
@@ -294,7 +295,7 @@ public final class HoldfastNode: Sendable {
 
     private func startLocal(_ directory: String) async throws(HoldfastError) {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let loops = ClientLoops(request: group.next(), bulk: group.next())
+        let loops = ClientLoops(request: group.next(), bulk: [group.next()])
         let shared = SharedDirectory(directory, loops: loops, logger: logger) { isFirst throws(HoldfastError) in
             let host = HoldfastNode(hosting: self, isFirst: isFirst)
             try await host.startMember(directory, isLocal: true)
@@ -332,6 +333,7 @@ public final class HoldfastNode: Sendable {
         began(
             Running(
                 store: store, member: member, router: member.router, group: group, fault: member.fault,
+                dials: member.dials,
                 webHandler: isLocal ? nil : configuration.webHandler?(store)))
     }
 

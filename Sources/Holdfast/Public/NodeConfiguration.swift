@@ -61,6 +61,9 @@ public struct NodeConfiguration: Sendable {
     /// at most 16, with 2,000 characters in all. HTTPS clients refuse a node under any name but these, its own address
     /// and `localhost`.
     public var certificateNames: [String] = []
+    /// How many threads carry the bytes of models, from 1 to 64. Nil takes `HOLDFAST_TRANSFER_THREADS`, or else one for
+    /// each core that the process may use, and at most 16.
+    public var transferThreads: Int?
     /// RocksDB's block cache.
     public var rowCacheBytes = 32 << 20
     /// How the node keeps models on its disk. A scrub converts what is there already. Nothing is packed before the

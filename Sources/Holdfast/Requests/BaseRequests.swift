@@ -2,7 +2,7 @@ internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
 
-/// Requests that find the bases of differences for the other site. See `ChunkBases`.
+/// Requests that find the bases of differences. See `ChunkBases`.
 enum BaseRequests {
     /// The version that a push should pair its chunks with. One that the sender may not pull is answered like one that
     /// does not exist, and is no refusal.
@@ -17,15 +17,18 @@ enum BaseRequests {
                 try NameRules.check(asked.name)
                 if let version = asked.version { try NameRules.check(version: version) }
                 let now = call.parts.state.now
-                let isUsed = now.site.peer != nil && now.featureVersion >= FeatureVersion.fourth
+                let isUsed =
+                    now.site.peer != nil && now.featureVersion >= FeatureVersion.fourth
+                    || now.members.everyone.count > 1 && now.featureVersion >= FeatureVersion.fifth
                 guard call.rights.allows(.model(.pull, asked.name)) else { return PushBase(isUsed: isUsed) }
                 let found = try RequestService.rows { () throws(RowError) in try view.model(asked.name, asked.version) }
                 return PushBase(model: found?.isDeleted == false ? found : nil, isUsed: isUsed)
             },
             .task(pairs) { (asked, call) async throws(HoldfastError) in
                 let keeper = call.parts.chunks.keeper
+                let lengths = await keeper.lengths(of: asked.chunks)
                 return try await keeper.readers.run { () throws(HoldfastError) in
-                    var list = PairList()
+                    var list = PairList(lengths: lengths)
                     for id in asked.chunks {
                         guard let base = try keeper.rows({ try ChunkBases.base(of: id, rows: $0) }),
                             try keeper.isNamed(base), try keeper.holds(base)
@@ -41,7 +44,7 @@ enum BaseRequests {
 
 struct PushBase: Codable, Sendable {
     var model: ModelVersion?
-    /// Whether the cluster has another site, and takes `ChunkBases`.
+    /// Whether the cluster has another site or several members, and takes `ChunkBases`.
     var isUsed: Bool
 }
 
@@ -59,4 +62,6 @@ struct PairList: Codable, Sendable {
     }
 
     var pairs: [Pair] = []
+    /// The length of each chunk of the question, if it is known. Release 0.2.0 leaves this out.
+    var lengths: [Int?]?
 }

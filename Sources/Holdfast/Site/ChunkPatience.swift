@@ -9,7 +9,7 @@ struct ChunkPatience {
     private(set) var attempt = shortest
 
     private static let shortest = TimeAmount.seconds(3)
-    /// Enough for `ChunkLimits.fetchBytesPerPeerMax` at 1.2 Mbit/s.
+    /// Enough for the smallest window at 1.2 Mbit/s.
     private static let longest = TimeAmount.seconds(120)
     /// Fewer bytes arrive soon on any link.
     private static let tellingBytes = 1 << 20

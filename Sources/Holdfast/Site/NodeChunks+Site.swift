@@ -5,13 +5,15 @@ internal import Synchronization
 
 // Chunks that come from another site.
 extension NodeChunks {
+    typealias Hints = (bases: [ChunkID: ChunkID], lengths: [ChunkID: Int])
+
     /// Brings these chunks here: what another member has from there, and only the rest from elsewhere, once. No row needs to
     /// name them: a pin keeps them. Each is tried until the disk is full; throws why one of them cannot be had.
     ///
-    /// - Parameter findBases: says which chunks they resemble. With a base that is here, only the difference crosses.
+    /// - Parameter hints: says which chunks they resemble. With a base that is here, only the difference crosses.
     func gather(
         _ ids: [ChunkID], isEarly: Bool, at node: NodeServices,
-        bases findBases: ([ChunkID]) async throws(HoldfastError) -> [ChunkID: ChunkID],
+        hints: ([ChunkID]) async throws(HoldfastError) -> Hints,
         from elsewhere: @escaping @Sendable (ChunkID, _ base: ChunkID?) async throws(HoldfastError) -> (WireChunk, Int)
     ) async throws(HoldfastError) {
         try await fetcher.bucket.tryRows(of: ids, until: .now() + ChunkLimits.fetchWait * 10)
@@ -19,7 +21,7 @@ extension NodeChunks {
         guard !missing.isEmpty else { return }
         _ = try await fetcher.ensure(missing, from: [])
         missing = try await lacking(missing)
-        let bases = try await findBases(missing)
+        let (bases, lengths) = try await hints(missing)
         _ = try await fetcher.ensure(Array(Set(bases.values)), from: [])
         if isEarly, try await !lacking(Array(bases.values)).isEmpty {
             throw HoldfastError(.unavailable, "The version that these chunks resemble has not arrived yet.")
@@ -35,6 +37,7 @@ extension NodeChunks {
             pacer.giveBack(ChunkLimits.chunkBytesMax - ((try? answer.get().1) ?? 0))
             let (sent, wireBytes) = try answer.get()
             let bytes = await sent.raw(against: base?.bytes)
+            if let base { keeper.packings.received(sent, of: id, base: base.id, rawBytes: bytes.readableBytes) }
             keeper.counters.count { figures in
                 figures.siteChunks += 1
                 if isEarly { figures.siteEarlyChunks += 1 }
@@ -43,12 +46,15 @@ extension NodeChunks {
             }
             return bytes
         }
-        var copy = keeper.fetching { (id) throws(HoldfastError) in try await fetch(id, base: nil) }
+        let window = isEarly ? node.connections.windows.early : node.connections.windows.due
+        var copy = keeper.fetching(window: window) { (id) throws(HoldfastError) in try await fetch(id, base: nil) }
+        copy.length = { lengths[$0] }
         copy.shortcut = { [self] (id) throws(HoldfastError) in
             guard let base = bases[id], let bytes = await self.base(base) else { return nil }
             return try await fetch(id, base: (base, bytes))
         }
         copy.misled = { [self] (id) throws(HoldfastError) in
+            keeper.packings.forget(id)
             if let base = bases[id] { _ = await self.base(base, checks: true) }
         }
         copy.write = { [cache, write = copy.write] (id, bytes) throws(HoldfastError) in

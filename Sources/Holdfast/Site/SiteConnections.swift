@@ -19,6 +19,10 @@ final class SiteConnections: Sendable {
         "This cluster does not know the caller as a node of its other site. To introduce two sites, begin at the "
         + "primary with: holdfast site enroll"
 
+    /// Chunks that are not published yet must not keep the others waiting.
+    let windows = (
+        early: TransferWindow(chunks: ChunkLimits.peerChunks), due: TransferWindow(chunks: ChunkLimits.peerChunks)
+    )
     private let state: MemberState
     private let loops: ClientLoops
     private let settings: TransportSettings
@@ -95,9 +99,9 @@ final class SiteConnections: Sendable {
             targets.map { make($0, history) }, learns: false, logger: logger, history: history, makeTarget: make)
     }
 
-    /// The chunks of the other site that these resemble, as their pushes have said.
-    func bases(of ids: [ChunkID], at router: Router) async throws(HoldfastError) -> [ChunkID: ChunkID] {
-        var bases: [ChunkID: ChunkID] = [:]
+    /// The chunks of the other site that these resemble, as their pushes have said, and the lengths of these.
+    func hints(for ids: [ChunkID], at router: Router) async throws(HoldfastError) -> NodeChunks.Hints {
+        var (bases, lengths): NodeChunks.Hints = ([:], [:])
         for first in stride(from: 0, to: ids.count, by: PairQuestion.chunksMax) {
             guard router.state.withLock({ $0.lines.takePacked }) else { break }
             let asked = Array(ids[first...].prefix(PairQuestion.chunksMax))
@@ -105,11 +109,12 @@ final class SiteConnections: Sendable {
                 let deadline = NIODeadline.now() + patience.withLock { $0.attempt }
                 let list = try await router.call(BaseRequests.pairs, PairQuestion(chunks: asked), deadline: deadline)
                 for pair in list.pairs where asked.contains(pair.chunk) { bases[pair.chunk] = pair.base }
+                for (id, length) in zip(asked, list.lengths ?? []) { lengths[id] = length }
             } catch {
                 guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
             }
         }
-        return bases
+        return (bases, lengths)
     }
 
     /// Fetches one chunk from the other site, and says how many bytes have crossed for it.

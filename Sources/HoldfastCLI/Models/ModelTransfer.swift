@@ -28,7 +28,7 @@ struct ModelPush: AsyncParsableCommand {
     var path: String
     @Option(
         help: ArgumentHelp(
-            "The model that this one was made from. Another site then fetches only the deltas.",
+            "The model that this one was made from. Other nodes then fetch only the deltas.",
             valueName: "name[@version]"))
     var base: String?
     @Option(help: ArgumentHelp("Resume this interrupted push.", valueName: "id"))

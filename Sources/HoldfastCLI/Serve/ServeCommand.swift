@@ -94,6 +94,8 @@ struct ServeCommand: AsyncParsableCommand {
     var timeoutMilliseconds: String?
     @Option(help: ArgumentHelp("The size of the cache for keys.", valueName: "n", visibility: .hidden))
     var rowCacheBytes: String?
+    @Option(help: ArgumentHelp("How many threads carry models.", valueName: "n", visibility: .hidden))
+    var transferThreads: String?
     @Option(help: ArgumentHelp("How long a certificate is valid.", valueName: "n", visibility: .hidden))
     var certificateMilliseconds: String?
     @Option(help: ArgumentHelp("The idle timeout of an upload.", valueName: "n", visibility: .hidden))
@@ -204,6 +206,7 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.timeoutMilliseconds] = timeoutMilliseconds
         flags[.slowLearningMilliseconds] = slowLearningMilliseconds
         flags[.slowSampleMilliseconds] = slowSampleMilliseconds
+        flags[.transferThreads] = transferThreads
         flags[.rowCacheBytes] = rowCacheBytes
         flags[.uploadIdleMilliseconds] = uploadIdleMilliseconds
         flags[.sweepMilliseconds] = sweepMilliseconds

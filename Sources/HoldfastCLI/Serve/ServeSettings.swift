@@ -18,7 +18,7 @@ struct ServeSettings {
         case cacheBytes, bucketDelayMilliseconds, bucketScrubBytesPerSecond
         case bucketScrubPercent, bucketGraceMilliseconds, bucketGraceMillisecondsMax
         case slowLearningMilliseconds, slowSampleMilliseconds
-        case featureVersionMax, logLevel
+        case transferThreads, featureVersionMax, logLevel
 
         /// The name of the environment's variable.
         var variable: String { "HOLDFAST_" + words("_").uppercased() }
@@ -115,6 +115,7 @@ struct ServeSettings {
             let command = AlertCommand(text: text)
             configuration.onConditionChange = { try await command.send($0, of: $1) }
         }
+        configuration.transferThreads = try number(.transferThreads)
         configuration.featureVersionMax = try number(.featureVersionMax)
         return configuration
     }

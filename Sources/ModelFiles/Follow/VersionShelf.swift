@@ -179,7 +179,7 @@ final class VersionShelf: Sendable {
         let chunks = copies.indices.filter { isWhole[$0] && known?[$0] != standing[$0] }.lazy.flatMap { index in
             manifest.placedChunks(of: copies[index].file).map { (index: index, chunk: $0.chunk, offset: $0.offset) }
         }
-        try await forEach(chunks, window: ModelLimits.fetchesMax) { (item) throws(HoldfastError) in
+        try await forEach(chunks, window: ModelLimits.diskJobsMax) { (item) throws(HoldfastError) in
             let copy = copies[item.index]
             let place = LocalChunks.Place(folder: copy.folder, path: copy.path, offset: item.offset)
             let isRight = try await WorkThreads.models.run { place.read(item.chunk) != nil }

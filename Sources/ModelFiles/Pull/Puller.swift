@@ -9,7 +9,7 @@ internal import Synchronization
 ///
 /// Invariants: (1) no byte counts before it has matched its chunk's name; (2) no file of the directory changes before all
 /// new files are whole and fsynced; (3) nothing outside the directory is written, whatever the manifest says; (4) at most
-/// `ModelLimits.fetchesMax` chunks are held; (5) pulls into one directory take turns, or at least none reports a
+/// `ModelLimits.pullChunks` are held; (5) pulls into one directory take turns, or at least none reports a
 /// mix of versions as its own.
 package struct Puller: Sendable {
     let chunks: VerifiedChunks
@@ -161,7 +161,7 @@ package struct Puller: Sendable {
                 open = current
                 return (current, chunk, offset)
             })
-        try await forEach(files, window: ModelLimits.fetchesMax) { (file) throws(HoldfastError) in
+        try await forEach(files, window: ModelLimits.diskJobsMax) { (file) throws(HoldfastError) in
             try await WorkThreads.models.run { () throws(HoldfastError) in try staging.sync(file) }
         }
     }

@@ -47,10 +47,16 @@ package final class ChunkBuffers: Sendable {
     // A chunk counts for 64 KiB at least, which bounds how many small ones are on their way.
     private static let costMin = 64 << 10
     private let budget: ByteBudget
+    private let sizes: ClosedRange<Int>
     private let free = Mutex<[ByteBuffer]>([])
 
-    /// A pool of `bytes` in all.
-    package init(bytes: Int) { budget = ByteBudget(bytes: bytes) }
+    /// A pool of `bytes` in all, which may grow by `growthMax`.
+    package init(bytes: Int, growthMax: Int = 0) {
+        (budget, sizes) = (ByteBudget(bytes: bytes), bytes...(bytes + growthMax))
+    }
+
+    /// Lends so many bytes more than at first, as far as the pool may grow.
+    func setGrowth(_ bytes: Int) { budget.resize(to: min(sizes.lowerBound + bytes, sizes.upperBound)) }
 
     /// The most that was ever lent at once.
     package var peakBytes: Int { budget.peakBytes }

@@ -26,6 +26,9 @@ package final class ChunkQueue<Element: Sendable>: Sendable {
         wake { $0.isFinished = true }
     }
 
+    /// Whether no element waits.
+    var isEmpty: Bool { state.withLock { $0.taken == $0.elements.count } }
+
     /// The next element; nil when there is none and none will come. Throws when the task is cancelled.
     package func next() async throws(HoldfastError) -> Element? {
         while true {

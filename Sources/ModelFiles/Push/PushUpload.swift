@@ -11,7 +11,8 @@ internal import Synchronization
 ///
 /// Invariants:
 /// 1. If several steps find that the upload has ended, only one of them begins it again. The others wait for that.
-/// 2. If somebody aborts the upload, it stays aborted and the push ends.
+/// 2. If somebody aborts the upload, it stays aborted and the push ends. Only an empty upload in a crowd is begun
+///    again, because the cluster ends those itself to make room.
 /// 3. After the upload was published, the push adds and sends nothing. A repeated publish of the same content gets the
 ///    answer of the first one.
 final class PushUpload<Plane: UploadPlane>: Sendable {
@@ -19,8 +20,9 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
         var opening = UploadOpening.published
         /// How often the upload was begun.
         var lives = 0
-        /// How often it was begun again because another site had taken over.
+        /// How often it was begun again because another site had taken over, or another push its place.
         var moves = 0
+        var isEmpty = true
         /// The time at which the push last used the upload. The clock goes on while the machine sleeps.
         var lastUse = ContinuousClock.now
         var renewal: Task<Result<Void, HoldfastError>, Never>?
@@ -68,7 +70,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
             if isPublished { return }  // Keeps (3).
             try await plane.add(id, firstOrdinal: firstOrdinal, ids: ids, bases: bases)
         }
-        state.withLock { $0.lastUse = .now }
+        state.withLock { ($0.lastUse, $0.isEmpty) = (.now, false) }
     }
 
     /// Which of these chunks the node has that takes the bytes.
@@ -155,12 +157,13 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
     /// Begins the upload at the cluster, also after the cluster has closed it, and names all of its chunks again.
     private func open() async throws(HoldfastError) {
         let before = state.withLock { $0 }
+        let wasDisplaced = before.isEmpty ? try await plane.isCrowded() : false
         let opening = try await plane.begin(id, name: name, version: version, bytes: ledger.totalBytes)
         if case .open(let number, _) = opening, case .open(let old, _) = before.opening {
             // The upload was open all the time. The node that said otherwise belongs to the other site.
             if number == old { return }
             let hasSiteChanged = opening.hasSiteChanged(since: before.opening)
-            guard hasSiteChanged || before.lastUse.duration(to: .now) > ModelLimits.uploadIdleMin else {
+            guard hasSiteChanged || wasDisplaced || before.lastUse.duration(to: .now) > ModelLimits.uploadIdleMin else {
                 try await plane.abort(id)  // Keeps (2).
                 throw HoldfastError(
                     .preconditionFailed,
@@ -169,7 +172,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
             }
         }
         state.withLock { state in
-            if opening.hasSiteChanged(since: before.opening) { state.moves += 1 }
+            if wasDisplaced || opening.hasSiteChanged(since: before.opening) { state.moves += 1 }
             state.opening = opening
             state.lastUse = .now
         }

@@ -54,7 +54,7 @@ extension Pusher {
         let count = ledger.count
         var first = 0
         var lost = 0
-        // Ordinals follow the order of the files, so a stream is opened once for all that it has lost.
+        // Ordinals follow the order of the streams, so each is opened once for all that it has lost.
         var opened: OpenInput?
         while first < count {
             let asked = min(count - first, ModelLimits.haveChunksMax)
@@ -80,7 +80,7 @@ extension Pusher {
             if opened?.index != index { opened = (index, input.reader(of: index)) }
             let buffer = try await buffers.take(bytes)
             try await opened?.reader.read(bytes, at: offset, into: buffer)
-            guard await Self.digest(buffer.bytes) == chunk.id else { throw input.changed(at: index) }
+            guard await HashLanes.shared.digest(of: buffer.bytes) == chunk.id else { throw input.changed(at: index) }
             try await rate?.wait(for: bytes)
             try await sendOne(ordinal, chunk.id, buffer.bytes)
             buffers.give(buffer)

@@ -24,6 +24,7 @@ extension Pusher {
     }
 
     private struct Hashed: Sendable {
+        var file: Int
         var place: PushLedger.Place
         var chunk: Manifest.Chunk
         /// Nil for a chunk of another version.
@@ -49,7 +50,7 @@ extension Pusher {
 
     /// Runs the stages until every chunk of every file is at the node.
     func transferFiles() async throws(HoldfastError) -> Manifest {
-        let read = ChunkQueue<Piece>()
+        let read = ChunkQueue<[Piece]>()
         let hashed = ChunkQueue<Hashed>()
         let unsent = ChunkQueue<Unsent>()
         do {
@@ -77,80 +78,86 @@ extension Pusher {
         }
     }
 
-    private func readFiles(into queue: ChunkQueue<Piece>) async throws(HoldfastError) -> Outcome {
+    /// Reads in rounds, with the next chunk of each open file. The order depends only on the files and on `filesAtOnce`.
+    private func readFiles(into queue: ChunkQueue<[Piece]>) async throws(HoldfastError) -> Outcome {
         var layouts: [FileLayout] = []
-        for index in 0..<input.fileCount {
-            let reader = input.reader(of: index)
-            let layout = try await reader.layout()
-            layouts.append(layout)
-            if layout.chunks.isEmpty, layout.stored == nil {
-                let buffer = try await buffers.take(0)
-                try await reader.read(0, at: 0, into: buffer)
-                buffers.give(buffer)
+        var open: [(file: Int, reader: any PushReader, bases: [ChunkID?]?, chunk: Int, offset: UInt64)] = []
+        repeat {
+            while open.count < filesAtOnce, layouts.count < input.fileCount {
+                let reader = input.reader(of: layouts.count)
+                let layout = try await reader.layout()
+                if !layout.chunks.isEmpty {
+                    open.append((layouts.count, reader, base?.pairs.bases(of: layout), 0, 0))
+                } else if layout.stored == nil {
+                    let buffer = try await buffers.take(0)
+                    try await reader.read(0, at: 0, into: buffer)
+                    buffers.give(buffer)
+                }
+                layouts.append(layout)
             }
-            var offset: UInt64 = 0
-            let bases = base?.pairs.bases(of: layout)
-            for (chunk, length) in layout.chunks.enumerated() {
+            var round: [Piece] = []
+            for (file, reader, bases, chunk, offset) in exchange(&open, with: []) {
+                let (length, isLast) = (Int(layouts[file].chunks[chunk]), chunk == layouts[file].chunks.count - 1)
                 let content: Content
-                if let stored = layout.stored {
+                if let stored = layouts[file].stored {
                     content = .stored(stored.chunks[chunk])
                 } else {
-                    let buffer = try await buffers.take(Int(length))
-                    try await reader.read(Int(length), at: offset, into: buffer)
+                    let buffer = try await buffers.take(length)
+                    try await reader.read(length, at: offset, into: buffer)
                     content = .read(buffer)
                 }
-                let isLast = chunk == layout.chunks.count - 1
-                queue.push(
+                round.append(
                     Piece(
-                        file: index, offset: offset, bytes: Int(length), isLast: isLast, content: content,
-                        base: bases?[chunk]))
-                offset += UInt64(length)
+                        file: file, offset: offset, bytes: length, isLast: isLast, content: content, base: bases?[chunk]
+                    ))
+                if !isLast { open.append((file, reader, bases, chunk + 1, offset + UInt64(length))) }
             }
-        }
+            queue.push(round)
+        } while !open.isEmpty || layouts.count < input.fileCount
         queue.finish()
         return .layouts(layouts)
     }
 
+    /// Hashes all chunks of a round and their files at once. A file's hash begins as that of its first chunk.
     private func hash(
-        _ queue: ChunkQueue<Piece>, into next: ChunkQueue<Hashed>
+        _ queue: ChunkQueue<[Piece]>, into next: ChunkQueue<Hashed>
     ) async throws(HoldfastError) -> Outcome {
         var digests = [Digest](repeating: SHA256.digest(of: ByteBuffer()), count: input.fileCount)
-        var whole = SHA256()
-        while let piece = try await queue.next() {
-            let id: ChunkID
-            var held: ChunkBuffer?
-            switch piece.content {
-            case .stored(let stored): id = stored
-            case .read(let buffer) where piece.offset == 0 && piece.isLast:
-                (id, held) = (await Self.digest(buffer.bytes), buffer)
-                digests[piece.file] = id
-            case .read(let buffer):
-                let (before, bytes) = (piece.offset == 0 ? SHA256() : whole, buffer.bytes)
-                async let chunkID = Self.digest(bytes)
-                async let running = before.adding(bytes)
-                (id, whole, held) = await (chunkID, running, buffer)
-                if piece.isLast { digests[piece.file] = whole.finish() }
+        var unfinished: [Int: SHA256] = [:]
+        while let round = try await queue.next() {
+            var hashes = await HashLanes.shared.adding(
+                round.flatMap { piece -> [(SHA256, ByteBuffer)] in
+                    guard case .read(let buffer) = piece.content else { return [] }
+                    return [SHA256(), unfinished[piece.file]].compactMap(\.self).map { ($0, buffer.bytes) }
+                })
+            for piece in round {
+                let id: ChunkID
+                var held: ChunkBuffer?
+                switch piece.content {
+                case .stored(let stored): id = stored
+                case .read(let buffer):
+                    var own = hashes.removeFirst()
+                    var whole = unfinished.removeValue(forKey: piece.file) == nil ? own : hashes.removeFirst()
+                    (id, held) = (own.finish(), buffer)
+                    if piece.isLast { digests[piece.file] = whole.finish() } else { unfinished[piece.file] = whole }
+                }
+                let place = PushLedger.Place.file(index: piece.file, offset: piece.offset, bytes: piece.bytes)
+                let chunk = Manifest.Chunk(id: id, bytes: UInt32(piece.bytes))
+                next.push(Hashed(file: piece.file, place: place, chunk: chunk, buffer: held, base: piece.base))
             }
-            let place = PushLedger.Place.file(index: piece.file, offset: piece.offset, bytes: piece.bytes)
-            let chunk = Manifest.Chunk(id: id, bytes: UInt32(piece.bytes))
-            next.push(Hashed(place: place, chunk: chunk, buffer: held, base: piece.base))
         }
         next.finish()
         return .digests(digests)
     }
 
-    static func digest(_ bytes: ByteBuffer) async -> Digest {
-        await WorkThreads.models.compute { SHA256.digest(of: bytes) }
-    }
-
     private func announce(
         _ queue: ChunkQueue<Hashed>, into next: ChunkQueue<Unsent>
     ) async throws(HoldfastError) -> Outcome {
-        var chunks: [Manifest.Chunk] = []
+        var chunks = [[Manifest.Chunk]](repeating: [], count: input.fileCount)
         var batch: [(ordinal: Int, hashed: Hashed)] = []
         var batchBytes = 0
         while let hashed = try await queue.next() {
-            chunks.append(hashed.chunk)
+            chunks[hashed.file].append(hashed.chunk)
             if let ordinal = ledger.enter(hashed.chunk.id, at: hashed.place) {
                 batch.append((ordinal, hashed))
             } else if let buffer = hashed.buffer {
@@ -158,14 +165,15 @@ extension Pusher {
             }
             // Repeated bytes count too: they are done only when their first chunk has left the batch.
             if hashed.buffer != nil { batchBytes += Int(hashed.chunk.bytes) }
-            if batchBytes >= ModelLimits.batchBytesMax || batch.count >= ModelLimits.batchChunksMax {
+            // A batch costs two round trips, so it takes all that was hashed during the last one.
+            if batchBytes >= ModelLimits.batchBytesMax && queue.isEmpty || batch.count >= ModelLimits.batchChunksMax {
                 try await announce(batch, into: next)
                 (batch, batchBytes) = ([], 0)
             }
         }
         try await announce(batch, into: next)
         next.finish()
-        return .chunks(chunks)
+        return .chunks(Array(chunks.joined()))
     }
 
     /// A chunk of another version that the node lacks is left to `resendLost`.
@@ -195,17 +203,22 @@ extension Pusher {
     }
 
     private func send(_ queue: ChunkQueue<Unsent>) async throws(HoldfastError) -> Outcome {
-        let inFlight = ByteBudget(bytes: ModelLimits.sendBytesMax)
-        // The first that fails ends all: it keeps its buffer, and the stages before would wait for that in vain.
-        try await forEach(0..<ModelLimits.sendsMax, window: ModelLimits.sendsMax) { (_) throws(HoldfastError) in
-            while let item = try await queue.next() {
-                let count = item.buffer.bytes.readableBytes
+        let window = TransferWindow(chunks: ModelLimits.pushChunks)
+        try await window.run(next: { try await queue.next() }, bytes: { $0.buffer.bytes.readableBytes }) { item in
+            let count = item.buffer.bytes.readableBytes
+            do throws(HoldfastError) {
                 try await rate?.wait(for: count)
-                try await inFlight.take(count)
+                let begun = NIODeadline.now()
                 try await sendOne(item.ordinal, item.id, item.buffer.bytes)
-                inFlight.give(count)
-                buffers.give(item.buffer)
+                window.moved(count, since: begun)
+            } catch {
+                // The first that fails ends all: it keeps its buffer, and the stages before would wait for that in vain.
+                queue.finish()
+                throw error
             }
+            // As many chunks wait for their batch as are under way.
+            buffers.setGrowth(2 * window.growth)
+            buffers.give(item.buffer)
         }
         return .done
     }

@@ -12,13 +12,15 @@ internal import Storage
 ///
 /// Invariants: (1) a chunk's ID is added to the upload before its bytes are sent; (2) an ID is sent once, unless the node
 /// that takes the bytes lost it; (3) publish is called only after the input has confirmed the manifest and the node has said
-/// that it holds every chunk; (4) no more than `ModelLimits.pushBytesMax` of chunks are held.
+/// that it holds every chunk; (4) no more chunks are held than `buffers` lends.
 package struct Pusher<Plane: UploadPlane>: Sendable {
     let input: any PushInput
     let upload: PushUpload<Plane>
     let buffers: ChunkBuffers
     let ledger: PushLedger
     let rate: SendRate?
+    /// How many files are read in turns. Streams are read one by one.
+    private(set) var filesAtOnce = 1
     /// The version that the chunks are paired with, for the other site.
     private(set) var base: (model: ModelVersion, pairs: ChunkPairs<ChunkID>)?
 
@@ -46,8 +48,10 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         // Not before: a path that cannot be pushed leaves no upload that could be resumed.
         began?(upload.hex)
         var pusher = Pusher(
-            plan, upload, name, version, plane, buffers ?? ChunkBuffers(bytes: ModelLimits.pushBytesMax),
+            plan, upload, name, version, plane,
+            buffers ?? ChunkBuffers(bytes: ModelLimits.pushBytesMax, growthMax: ModelLimits.pushGrowthMax),
             rateLimitBytesPerSecond, progress)
+        if upload.low & 0xffff_ffff == interleavedMark { pusher.filesAtOnce = ModelLimits.pushFilesMax }
         do throws(HoldfastError) {
             return try await pusher.run(base)
         } catch {
@@ -104,6 +108,10 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         return failure
     }
 
+    /// The end of a new upload's ID. A resumed push must name its chunks in the same order, and release 0.2.0 read the
+    /// files one by one.
+    private static var interleavedMark: UInt64 { 0x9e37_0004 }
+
     private static func uploadID(_ text: String?) throws(HoldfastError) -> UploadID {
         if let text {
             guard text.utf8.count == 32, let id = UploadID(hex: text) else {
@@ -117,7 +125,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         guard chf_random(&high, 8) == 0, chf_random(&low, 8) == 0 else {
             throw HoldfastError(.unavailable, "The system gives no random bytes for an upload ID.")
         }
-        return UploadID(high, low)
+        return UploadID(high, low << 32 | interleavedMark)
     }
 
     private mutating func run(_ findBase: BaseFinder) async throws(HoldfastError) -> PushResult {

@@ -21,6 +21,7 @@ actor RangeReader {
     private var ahead: [Task<CheckedFile?, Never>] = []
     private var present: (piece: Model.Piece, content: Content)?
     private var position: UInt64
+    private var window = WindowSize(chunks: ModelLimits.streamChunks)
 
     init(_ stream: FileStream) {
         self.stream = stream
@@ -61,8 +62,9 @@ actor RangeReader {
     }
 
     private func advance() async throws(HoldfastError) -> (Model.Piece, Content) {
-        for piece in pieces.prefix(1 + ModelLimits.chunksAhead).dropFirst(ahead.count) {  // Keeps (1).
-            ahead.append(Task.detached { [stream] in await stream.prepare(piece) })
+        let (begun, width) = (NIODeadline.now(), window.bytes / ModelLimits.chunkBytesMax)
+        for piece in pieces.prefix(1 + width).dropFirst(ahead.count) {  // Keeps (1).
+            ahead.append(Task.detached { [stream] in await stream.prepare(piece, width: width) })
         }
         let piece = pieces.removeFirst()
         if let file = await ahead.removeFirst().value {
@@ -70,6 +72,7 @@ actor RangeReader {
             return (piece, .file(file))
         }
         let bytes = try await fetch(piece)
+        window.moved(bytes.readableBytes, in: .now() - begun, now: .now())
         // A node that lacked the chunk has it now, and a slow consumer should not keep it in memory.
         return (piece, await stream.checkedFile(of: piece).map(Content.file) ?? .memory(bytes))
     }
@@ -104,9 +107,9 @@ extension FileStream {
     }
 
     /// Checks the chunk's file, or else begins to fetch the chunk.
-    fileprivate func prepare(_ piece: Model.Piece) async -> CheckedFile? {
+    fileprivate func prepare(_ piece: Model.Piece, width: Int) async -> CheckedFile? {
         if let checked = await checkedFile(of: piece) { return checked }
-        if !Task.isCancelled { model.recent.expect(piece.chunk, of: file.path) }
+        if !Task.isCancelled { model.recent.expect(piece.chunk, of: file.path, width: width) }
         return nil
     }
 }

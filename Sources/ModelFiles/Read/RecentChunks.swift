@@ -6,7 +6,7 @@ internal import Synchronization
 /// The chunks that the streams of one caller and one version have fetched last, or will need next.
 ///
 /// Invariants:
-/// 1. All streams of a process together keep at most `ModelLimits.recentChunksMax` chunks.
+/// 1. All streams of a process together keep at most `ModelLimits.recentChunksMax` chunks, and the growth of one window.
 /// 2. A caller gets only chunks that it has fetched itself, and only while a node allows it to read them.
 /// 3. Nobody waits for room. The chunks that a stalled reader expects lose their place after a moment.
 struct RecentChunks: Sendable {
@@ -32,11 +32,11 @@ struct RecentChunks: Sendable {
         owner = "\(version.reference) \(chunks.source.caller ?? "\(UInt64.random(in: 0 ... .max))")"
     }
 
-    /// Begins to fetch a chunk of the file at `path`, if there is room for it.
-    func expect(_ chunk: Manifest.Chunk, of path: String) {
+    /// Begins to fetch a chunk of the file at `path`, if there is room for it. `width` is the stream's window.
+    func expect(_ chunk: Manifest.Chunk, of path: String, width: Int) {
         Self.entries.withLock { entries in
             guard place(of: chunk, in: entries) == nil,
-                entries.count(where: \.isExpected) < ModelLimits.expectedChunksMax
+                entries.count(where: \.isExpected) < max(ModelLimits.expectedChunksMax, width + 1)
             else { return }
             var entry = fetching(chunk, of: path)
             entry.expectedUntil = .now() + .milliseconds(ModelLimits.expectedMilliseconds)
@@ -77,7 +77,8 @@ struct RecentChunks: Sendable {
 
     /// Keeps (1) and (3).
     private static func add(_ entry: Entry, to entries: inout [Entry]) {
-        if entries.count >= ModelLimits.recentChunksMax {
+        let growth = max(entries.count(where: \.isExpected) - ModelLimits.expectedChunksMax, 0)
+        while entries.count >= ModelLimits.recentChunksMax + growth {
             entries.remove(at: entries.firstIndex { !$0.isExpected } ?? 0)
         }
         entries.append(entry)

@@ -20,7 +20,8 @@ package struct VerifiedChunks: Sendable {
         to write: @escaping @Sendable (Place, ByteBuffer) async throws(HoldfastError) -> Void
     ) -> ChunkCopy<Wanted<Place>> {
         ChunkCopy(
-            id: { $0.id }, read: { (wanted) throws(HoldfastError) in try await fetch(wanted.id) },
+            id: { $0.id }, length: { $0.bytes },
+            read: { (wanted) throws(HoldfastError) in try await fetch(wanted.id) },
             doubt: { await source.doubt($0.id) },
             write: { (wanted, chunk) throws(HoldfastError) in
                 // A manifest may give a wrong length for the right bytes.

@@ -265,7 +265,7 @@ package final class ChunkStore: Sendable {
     func directory(of id: ChunkID) -> String { "\(path)/\(Hex.encode([UInt8(id.word0 >> 56)]))" }
 
     /// A path for a chunk being written that no other writer of this store uses.
-    func temporaryPath(for id: ChunkID) -> String {
+    package func temporaryPath(for id: ChunkID) -> String {
         let number = temporaryNumber.wrappingAdd(1, ordering: .relaxed).newValue
         return "\(path)/\(ChunkStore.incomingName)/\(id.hex).\(number)"
     }

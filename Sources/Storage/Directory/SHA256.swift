@@ -12,6 +12,17 @@ package struct SHA256: HashFunction, Sendable {
         chf_sha256_update(&state, bytes.baseAddress, bytes.count)
     }
 
+    /// How many streams one core of this processor hashes at once.
+    package static let lanes = Int(chf_sha256_lanes())
+
+    /// Adds `count` bytes to each hash, from the address at its index.
+    package static func update(each hashes: inout [SHA256], from starts: [UnsafeRawPointer?], count: Int) {
+        precondition(hashes.count == starts.count, "each hash needs its bytes")
+        var states = hashes.map(\.state)
+        chf_sha256_update_each(&states, starts, Int32(starts.count), count)
+        for index in hashes.indices { hashes[index].state = states[index] }
+    }
+
     /// The digest of all bytes added; the value must not be used afterwards.
     package mutating func finish() -> Digest {
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: Digest.byteCount) { digest in

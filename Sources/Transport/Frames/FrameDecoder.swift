@@ -5,13 +5,14 @@
 //
 // 1. A frame that lies whole in one read is handed out as a slice of that read: no copy.
 // 2. A frame that does not is gathered in one buffer of its own, which grows with what has arrived: no more than
-//    four times the bytes that came, whatever the header announces.
+//    four times the bytes that came, whatever the header announces. With a pool, a chunk gets its whole buffer at
+//    once: the few bulk connections have that much in their budget.
 // 3. After `failed` nothing is handed out any more.
 
 internal import CHoldfast
 package import NIOCore
 
-/// Cuts a stream of bytes into frames; a pure value.
+/// Cuts a stream of bytes into frames. Without a pool, it is a pure value.
 package struct FrameDecoder: Sendable {
     /// What the bytes so far amount to.
     package enum Verdict: Sendable, Equatable {
@@ -41,9 +42,11 @@ package struct FrameDecoder: Sendable {
     /// Bytes of an incomplete header or payload.
     private var held = ByteBuffer()
     private let payloadBytesMax: Int
+    private let pool: PayloadPool?
 
     /// A decoder at the beginning of a stream that takes payloads up to `payloadBytesMax`.
-    package init(payloadBytesMax: Int) {
+    package init(payloadBytesMax: Int, pool: PayloadPool? = nil) {
+        self.pool = pool
         self.payloadBytesMax = payloadBytesMax
     }
 
@@ -140,12 +143,15 @@ package struct FrameDecoder: Sendable {
         else { return nil }
         Self.check(part, &pending)
         let arrived = held.readableBytes + part.readableBytes
-        if held.capacity < arrived {
+        if let pool, held.readableBytes == 0, PayloadPool.sizes.contains(total) {
+            held = pool.take(total)
+        } else if held.capacity < arrived {
             held.reserveCapacity(min(total, max(arrived * 4, TransportLimits.payloadReserveBytesMin)))
         }
         held.writeBuffer(&part)
         guard held.readableBytes == total else { return nil }
         let payload = held
+        pool?.keep(payload)
         held = ByteBuffer()
         return payload
     }

@@ -18,7 +18,9 @@ final class FrameReader: WireReader {
         self.connection = connection
         self.handler = handler
         account = connection.account
-        decoder = FrameDecoder(payloadBytesMax: TransportLimits.payloadBytesMax(connection.purpose))
+        decoder = FrameDecoder(
+            payloadBytesMax: TransportLimits.payloadBytesMax(connection.purpose),
+            pool: connection.purpose == .bulk ? .shared : nil)
     }
 
     /// Tells the handler that the connection is open.
@@ -54,6 +56,7 @@ final class FrameReader: WireReader {
     func readCompleted() {
         let (frames, bytes) = (exchange(&burstFrames, with: 0), exchange(&burstBytes, with: 0))
         guard frames > 0 || bytes > 0 else { return }
+        connection.noteMove()
         connection.meter.addReceived(connection.purpose, frames: frames, bytes: bytes)
         account?.received(frames: frames, bytes: bytes, isReceiving: !decoder.isBetweenFrames)
         guard frames > 0, connection.isOpen else { return }
@@ -63,7 +66,10 @@ final class FrameReader: WireReader {
 
     func mayRead() -> Bool { connection.mayRead() }
 
-    func progressed() { connection.progressed() }
+    func progressed() {
+        connection.noteMove()
+        connection.progressed()
+    }
 
     func failed(_ reason: CloseReason) { connection.close(reason) }
 
@@ -95,6 +101,8 @@ final class FrameReader: WireReader {
             case .bad(let fault):
                 return reject(fault)
             case .frame(let header, let payload):
+                // The handler counts the frame from here on, and may pause the connection for long.
+                if unfinished.bytes > 0 { account?.hold(unfinished.change(by: -unfinished.bytes)) }
                 burstFrames += 1
                 guard header.kind >= FrameHeader.applicationKindMin else { return reject(.kind(header.kind)) }
                 handler.received(connection, header, payload)

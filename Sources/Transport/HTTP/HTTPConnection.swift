@@ -168,7 +168,11 @@ final class HTTPConnection: WireReader {
         current?.bytesLeft = left - count
         queue(piece)
         settle()
-        if answer.bytes > HTTPLimits.downloadBytesMin { service.turns.take(wire.flush) } else { wire.flush() }
+        if answer.bytes > HTTPLimits.downloadBytesMin {
+            service.inTurn(on: wire.channel.eventLoop, wire.flush)
+        } else {
+            wire.flush()
+        }
     }
 
     /// The handler has written all that it has. Keeps (2).

@@ -19,15 +19,15 @@ package final class HTTPListener: Sendable {
     {
         let address = try await Listener.resolve(endpoint)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let service = HTTPService(on: group.next(), handler: handler)
+        let service = HTTPService(on: [group.next()], handler: handler)
         var settings = TransportSettings(logger: logger)
         settings.connectionsMax = connectionsMax
-        let core = ListenerCore(controlLoop: service.loop, settings: settings) { _, _ in
+        let core = ListenerCore(controlLoop: group.next(), settings: settings) { _, _ in
             .refuse(.protocolVersion, "This port speaks only HTTP.")
         }
         let channel: any Channel
         do {
-            channel = try await ServerBootstrap(group: service.loop)
+            channel = try await ServerBootstrap(group: group)
                 .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
                 .serverChannelOption(.maxMessagesPerRead, value: TransportLimits.acceptsPerRound)
                 .serverChannelOption(.backlog, value: TransportLimits.listenBacklog)

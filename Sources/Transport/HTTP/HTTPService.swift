@@ -3,24 +3,29 @@ package import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
-/// What all HTTP connections of one server share: the handler, the loop, and the counts of running work.
+/// What all HTTP connections of one server share: the handler, the loops, and the counts of running work.
 package final class HTTPService: Sendable {
     package typealias Handler = @Sendable (HTTPExchange) async -> HTTPAnswer
 
-    /// Carries the connections, with their TLS. Downloads keep it busy, so it should have no other work.
-    let loop: any EventLoop
+    /// They carry the connections, with their TLS. Downloads keep them busy, so they should have no other work.
+    let loops: [any EventLoop]
     /// A loop looks at its sockets only when no task is due. If each piece of a download were sent as it comes, a few
     /// fast downloads would keep the loop from hearing anybody else.
-    let turns: LoopTurns
+    private let turns: [LoopTurns]
     private let handler: Handler
     private let running = Atomic(0)
     /// By the name of the credential. No count is 0.
     private let downloads = Mutex<[String: Int]>([:])
 
-    package init(on loop: any EventLoop, handler: @escaping Handler) {
-        self.loop = loop
+    package init(on loops: [any EventLoop], handler: @escaping Handler) {
+        self.loops = loops
         self.handler = handler
-        turns = LoopTurns(loop, turn: HTTPLimits.sendingTurn)
+        turns = loops.map { LoopTurns($0, turn: HTTPLimits.sendingTurn) }
+    }
+
+    /// Sends a piece of a download when it has its turn on this loop.
+    func inTurn(on loop: any EventLoop, _ send: @escaping () -> Void) {
+        if let own = turns.first(where: { $0.loop === loop }) { own.take(send) } else { send() }
     }
 
     /// Answers a request in a task of its own.
@@ -50,7 +55,9 @@ package final class HTTPService: Sendable {
             return await exchange.send(answer)
         }
         // On a node, the writes come first. The priority belongs to the loop's thread. It is only advice.
-        if exchange.isTLS { loop.execute { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) } }
+        for loop in loops where exchange.isTLS {
+            loop.execute { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) }
+        }
         let count = countDownloads(of: holder, adding: 1)
         defer { countDownloads(of: holder, adding: -1) }
         let refusal = "\(HTTPLimits.downloadsMax) downloads are running, which is the limit. Try again in a moment."

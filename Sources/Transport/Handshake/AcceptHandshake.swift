@@ -17,6 +17,7 @@ final class AcceptHandshake: WireReader {
     private var loop: any EventLoop { wire.channel.eventLoop }
     private var decoder = FrameDecoder(payloadBytesMax: TransportLimits.handshakePayloadBytesMax)
     private var stage = Stage.listening
+    private var isExtra = false
     private var task: Task<Void, Never>?
 
     /// Sets up the channel that the entrance knows as `id`. `purpose` is what its first bytes have named.
@@ -104,7 +105,7 @@ final class AcceptHandshake: WireReader {
         guard hello.purpose == purpose else {
             return refuse(.badHello, "the hello names another purpose than the first bytes; update the client")
         }
-        stage = .deciding
+        (stage, isExtra) = (.deciding, hello.isExtra)
         // The entrance has turned away everybody else on the Unix socket.
         let origin = Origin(
             address: wire.channel.peerAddress, chain: wire.peerChain, isOwner: wire.channel.isUnixSocket)
@@ -117,14 +118,14 @@ final class AcceptHandshake: WireReader {
     /// Runs `admit` on the control loop when handshakes have their turn there, and answers.
     private func decide(about peer: Connection.Peer, _ admit: @escaping @Sendable () -> Admission) {
         let this = NIOLoopBound(self, eventLoop: loop)
-        entrance.core.controlLoop.execute { [entrance, id, time = gate.time, channel = wire.channel] in
+        entrance.core.controlLoop.execute { [entrance, id, isExtra, time = gate.time, channel = wire.channel] in
             entrance.turns.control.wait {
                 guard channel.isActive else { return }
                 var admission = Admission.refuse(.unavailable, "")
                 let cost = time.measure { admission = admit() }
                 var account: ConnectionAccount?
                 if case .accept(_, let holder, _) = admission {
-                    account = entrance.core.greeted(id, on: channel, by: holder, peer.purpose)
+                    account = entrance.core.greeted(id, on: channel, by: holder, peer.purpose, isExtra: isExtra)
                 }
                 let decision = (admission, account, cost)
                 // A member's connection opens in the same step, so that no removal can come in between.

@@ -27,9 +27,10 @@ final class Entrance: @unchecked Sendable {
     private let times = (withPass: HandshakeTime(), without: HandshakeTime())
     /// Throwing away what refused strangers still send has time of its own too.
     let discardingTime = HandshakeTime()
-    let turns: (clients: LoopTurns, control: LoopTurns, bulk: LoopTurns)
+    let turns: (clients: LoopTurns, control: LoopTurns)
+    private let bulkTurns: Rotation<LoopTurns>
     /// These turns are long, because one round of many downloads is.
-    private let httpTurns: LoopTurns?
+    private let httpTurns: Rotation<LoopTurns>?
     private var settings: TransportSettings { core.settings }
     private var strangers: Strangers
     private var entries: [UInt64: Entry] = [:]
@@ -37,13 +38,14 @@ final class Entrance: @unchecked Sendable {
     private var isNextDue = false
     private var isClosed = false
 
-    init(on loop: any EventLoop, bulkLoop: any EventLoop, core: ListenerCore, relay: Relay?) {
+    init(on loop: any EventLoop, bulkLoops: [any EventLoop], core: ListenerCore, relay: Relay?) {
         self.loop = loop
         self.core = core
         self.relay = relay
         let turn = TransportLimits.handshakeTurn
-        turns = (LoopTurns(loop, turn: turn), LoopTurns(core.controlLoop, turn: turn), LoopTurns(bulkLoop, turn: turn))
-        httpTurns = core.settings.http.map { LoopTurns($0.loop) }
+        turns = (LoopTurns(loop, turn: turn), LoopTurns(core.controlLoop, turn: turn))
+        bulkTurns = Rotation(bulkLoops.map { LoopTurns($0, turn: turn) })
+        httpTurns = core.settings.http.map { Rotation($0.loops.map { LoopTurns($0) }) }
         strangers = Strangers(placesMax: core.settings.handshakesMax)
     }
 
@@ -156,9 +158,9 @@ final class Entrance: @unchecked Sendable {
         }
         let channel = opening.channel
         let isOfClient = purpose == .request && !channel.isUnixSocket
-        let httpTurns = isOfClient && entries[id]?.isForHTTP == true ? httpTurns : nil
+        let httpTurns = isOfClient && entries[id]?.isForHTTP == true ? httpTurns?.next() : nil
         let staysHere = isOfClient && httpTurns == nil
-        let turns = httpTurns ?? (staysHere ? turns.clients : purpose == .bulk ? turns.bulk : turns.control)
+        let turns = httpTurns ?? (staysHere ? turns.clients : purpose == .bulk ? bulkTurns.next() : turns.control)
         time.charge(TransportLimits.handshakeBaseCost, now: .now())
         let prepare: @Sendable (any Channel) -> EventLoopFuture<Void> = { channel in
             channel.eventLoop.makeCompletedFuture {
@@ -173,8 +175,8 @@ final class Entrance: @unchecked Sendable {
             self.noteFailure(.failed(TransportError.reason(error)))
             self.left(id, isAdmitted: false)
         }
-        // Nobody waits for the HTTP loop, which downloads may keep busy.
-        guard !isOfClient else { return allowNext() }
+        // Nobody waits for an HTTP loop or a bulk loop, which transfers may keep busy.
+        guard !isOfClient, purpose != .bulk else { return allowNext() }
         // The next one waits until the other loop has done the first step. Otherwise a flood hands that loop sockets
         // faster than it can close them, and it sends no more heartbeats.
         prepared.hop(to: turns.loop).whenComplete { _ in

@@ -8,7 +8,7 @@ package enum Purpose: UInt8, Sendable, Hashable, CaseIterable {
     case consensus = 1
     /// Requests and answers of clients and members, on the control loop.
     case request = 2
-    /// Chunks, on the bulk loop.
+    /// Chunks, on a bulk loop.
     case bulk = 3
 }
 
@@ -80,6 +80,8 @@ package struct Hello: Sendable, Hashable {
     package var identity: PeerIdentity
     /// The dialler's token, which is a secret; empty if it has none.
     package var token: String
+    /// Whether the dialler has a bulk connection to this node, and can do without this one.
+    package var isExtra = false
 
     package init(purpose: Purpose, target: UInt64 = 0, identity: PeerIdentity, token: String = "") {
         self.token = token
@@ -173,7 +175,8 @@ extension Hello: CustomStringConvertible {
         buffer.writeInteger(purpose.rawValue)
         buffer.writeInteger(target, endianness: .little)
         buffer.writeShortText(token)
-        identity.encode(into: &buffer)
+        identity.encode(into: &buffer, isWhole: isExtra)
+        if isExtra { buffer.writeInteger(UInt8(1)) }
     }
 
     /// Reads a hello that fills `payload`; more bytes behind it are allowed, for fields of later versions.
@@ -190,6 +193,7 @@ extension Hello: CustomStringConvertible {
         self.init(purpose: purpose, target: target, identity: try PeerIdentity(decoding: &rest), token: token)
         protocolVersionMin = oldest
         protocolVersionMax = newest
+        isExtra = purpose == .bulk && rest.readInteger(as: UInt8.self) == 1
     }
 
     /// The newest version that the dialler and this build both speak; nil if there is none.
@@ -234,7 +238,8 @@ extension Refusal {
 }
 
 extension PeerIdentity {
-    func encode(into buffer: inout ByteBuffer) {
+    /// - Parameter isWhole: leaves no field out, because more follow.
+    func encode(into buffer: inout ByteBuffer, isWhole: Bool = false) {
         buffer.writeInteger(role.rawValue)
         buffer.writeInteger(featureVersion, endianness: .little)
         buffer.writeBytes(bootstrap)
@@ -244,7 +249,7 @@ extension PeerIdentity {
         buffer.writeShortText(cluster)
         buffer.writeShortText(endpoint)
         // What follows may be absent, but only from the end on.
-        let hasOtherSite = otherSite.contains { $0 != 0 }
+        let hasOtherSite = isWhole || otherSite.contains { $0 != 0 }
         if configurationIndex > 0 || hasOtherSite { buffer.writeInteger(configurationIndex, endianness: .little) }
         if hasOtherSite { buffer.writeBytes(otherSite) }
     }

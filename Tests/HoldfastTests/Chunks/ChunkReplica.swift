@@ -233,7 +233,9 @@ struct ChunkNetwork: PeerPlane {
         Task { _ = await plane.answer(request) }
     }
 
-    func fetch(_ id: ChunkID, from other: NodeID, deadline: NIODeadline) async throws(HoldfastError) -> ByteBuffer {
+    func fetch(_ id: ChunkID, from other: NodeID, takesDelta: Bool, deadline: NIODeadline) async throws(HoldfastError)
+        -> (chunk: WireChunk, base: ChunkID?)
+    {
         let chunk = try await plane(of: other).chunk(id)
         guard var buffer = FileManager.default.contents(chunk) else {
             throw HoldfastError(.unavailable, "the chunk cannot be read")
@@ -241,7 +243,7 @@ struct ChunkNetwork: PeerPlane {
         if cluster.state.withLock({ $0.spoilt[other]?.contains(id) ?? false }) {
             buffer.setInteger(~(buffer.getInteger(at: 0, as: UInt8.self) ?? 0), at: 0)
         }
-        return buffer
+        return (WireChunk(raw: buffer), nil)
     }
 }
 

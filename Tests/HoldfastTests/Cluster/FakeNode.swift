@@ -24,7 +24,7 @@ final class FakeNode: Sendable {
         self.hellos = hellos
         self.group = group
         listener = try await Listener.bind(
-            try #require(Endpoint(endpoint)), controlLoop: group.next(), bulkLoop: group.next(),
+            try #require(Endpoint(endpoint)), controlLoop: group.next(), bulkLoops: [group.next()],
             settings: try (keys ?? Self.secret.keys()).settings,
             admit: { hello, _ in
                 hellos.withLock { $0 += 1 }

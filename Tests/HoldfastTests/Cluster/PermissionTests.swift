@@ -14,7 +14,7 @@ extension TestCluster {
     fileprivate func line(to id: UInt64, _ token: String) throws -> RemoteNode {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         return RemoteNode(
-            try #require(members[id].flatMap { Endpoint($0) }), loops: ClientLoops(request: loop, bulk: loop),
+            try #require(members[id].flatMap { Endpoint($0) }), loops: ClientLoops(request: loop, bulk: [loop]),
             settings: TransportSettings(logger: quiet), check: { _ in nil },
             greeting: { purpose, _ in
                 .success(Hello(purpose: purpose, identity: PeerIdentity(role: .client), token: token))

@@ -15,7 +15,7 @@ extension ClusterTests.SiteTests {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let endpoint = try #require(cluster.running.first.flatMap { cluster.members[$0] }.flatMap { Endpoint($0) })
         return RemoteNode(
-            endpoint, loops: ClientLoops(request: loop, bulk: loop), settings: try keys.settings, check: { _ in nil },
+            endpoint, loops: ClientLoops(request: loop, bulk: [loop]), settings: try keys.settings, check: { _ in nil },
             greeting: { purpose, _ in
                 .success(
                     Hello(purpose: purpose, identity: PeerIdentity(role: .client, featureVersion: FeatureVersion.known))

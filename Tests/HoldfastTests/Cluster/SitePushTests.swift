@@ -78,7 +78,8 @@ extension ClusterTests.SiteTests {
             let tokens = ClientTokens(try primary.tokens)
             let make: Router.MakeTarget = { endpoint, history in
                 tokens.remote(
-                    endpoint, loops: ClientLoops(request: loop, bulk: loop), settings: TransportSettings(logger: quiet),
+                    endpoint, loops: ClientLoops(request: loop, bulk: [loop]),
+                    settings: TransportSettings(logger: quiet),
                     history: history)
             }
             let history = ClientHistory()

@@ -17,7 +17,7 @@ import Transport
         let port = try #require(silent.localAddress?.port)
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let node = RemoteNode(
-            Endpoint(host: "127.0.0.1", port: port), loops: ClientLoops(request: loop, bulk: loop),
+            Endpoint(host: "127.0.0.1", port: port), loops: ClientLoops(request: loop, bulk: [loop]),
             settings: TransportSettings(logger: quiet), check: { _ in nil },
             greeting: { purpose, _ in .success(Hello(purpose: purpose, identity: PeerIdentity(role: .client))) })
         let failures = Shared<[HoldfastError.Code]>([])
@@ -59,7 +59,7 @@ import Transport
         }
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let node = RemoteNode(
-            try #require(Endpoint(server.endpoint)), loops: ClientLoops(request: loop, bulk: loop),
+            try #require(Endpoint(server.endpoint)), loops: ClientLoops(request: loop, bulk: [loop]),
             settings: TransportSettings(logger: quiet),
             check: { _ in
                 // This runs between the handshake and the first use.

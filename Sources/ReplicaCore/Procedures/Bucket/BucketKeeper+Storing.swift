@@ -50,7 +50,13 @@ extension BucketKeeper {
             let lacking: [ChunkID]
             (lacking, next) = try await self.lacking(in: upload, from: first, since: nil, record)
             guard !lacking.isEmpty else { continue }
-            for chunks in try await host.obtainable(lacking).pieces(of: settings.batch) {
+            var rest = try await host.obtainable(lacking)[...]
+            while !rest.isEmpty {
+                let next = Array(rest.prefix(Limits.bucketBatchMax))
+                // A batch takes a few windows, so that its two commands cost little.
+                let window = await bucket.window(for: next) ?? settings.window
+                let chunks = next.prefix(max(settings.batch * window / settings.window, 1))
+                rest.removeFirst(chunks.count)
                 guard try await read(record, { try upload.isLive(in: $1) }) else { return hasStored }
                 if try await put(chunks.map { ($0, nil) }, record, bucket) { hasStored = true }
             }
@@ -69,7 +75,7 @@ extension BucketKeeper {
         let objects = chunks.map { BucketObject(chunk: $0.id, generation: now.generation, random: host.random()) }
         if hasMarks, try await !propose(.intend(objects), now) { throw .bucketChanged }
         // A put that cannot be read back still takes space.
-        let window = now.trouble.isEmpty ? settings.window : 1
+        let window = now.trouble.isEmpty ? await bucket.window(for: chunks.map(\.id)) ?? settings.window : 1
         let (rows, failure) = await Array(zip(objects, chunks)).gather(window: window) {
             object, chunk throws(Refusal) in try await bucket.store(object, from: chunk.source)
         }

@@ -39,6 +39,8 @@ package protocol OpenBucket: Sendable {
     func put(_ claim: BucketClaim) async throws(Refusal)
     /// Puts a chunk from another object, or else from some member's disk, and reads it back. Nil if it gets no bytes.
     func store(_ object: BucketObject, from source: BucketObject?) async throws(Refusal) -> BucketRow?
+    /// How many of these chunks to store at once; nil leaves that to the settings.
+    func window(for chunks: [ChunkID]) async -> Int?
     /// Reads an object. Nil if it is missing, damaged or archived.
     func row(of object: BucketObject) async throws(Refusal) -> BucketRow?
     /// Reads a few bytes of an object, and compares its size.
@@ -126,4 +128,8 @@ package struct BucketSettings: Sendable {
 
     /// The listings that cover so many objects; nil stands for all chunks.
     package func parts(for objects: UInt64) -> [BucketPart?] { objects > listedAtOnceMax ? BucketPart.all : [nil] }
+}
+
+extension OpenBucket {
+    package func window(for chunks: [ChunkID]) async -> Int? { nil }
 }

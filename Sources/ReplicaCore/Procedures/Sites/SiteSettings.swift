@@ -38,7 +38,7 @@ package struct SiteSettings: Sendable {
     /// Chunks that are looked for at once.
     package var gatherWindow = 1_024
     /// The same before their version is published: a chunk that the primary does not have yet is one of them.
-    package var earlyWindow = 32
+    package var earlyWindow = 128
     /// Orphans in one answer.
     package var orphansMax = 64
 

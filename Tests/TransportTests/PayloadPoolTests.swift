@@ -1,0 +1,19 @@
+import NIOCore
+import Testing
+
+@testable import Transport
+
+@Suite struct PayloadPoolTests {
+    @Test func `a buffer is not overwritten while somebody reads a slice of it`() {
+        let pool = PayloadPool()
+        var slices: [ByteBuffer?] = []
+        for value in UInt8(0)..<6 {
+            var buffer = pool.take(3 << 20)
+            #expect(buffer.readableBytes == 0)
+            buffer.writeRepeatingByte(value, count: 3 << 20)
+            pool.keep(buffer)
+            if value % 2 == 0 { slices.append(buffer.getSlice(at: 100, length: 1)) }
+        }
+        #expect(slices.map { $0?.readableBytesView.first } == [0, 2, 4])
+    }
+}
