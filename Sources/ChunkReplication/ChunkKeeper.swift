@@ -32,6 +32,7 @@ package final class ChunkKeeper: Sendable {
     package let counters = ChunkCounters()
     let pins = ReaderPins()
     package let packings: Packings
+    package let fresh = FreshChunks()
     /// Pack, write and fsync.
     let writers: WorkThreads
     /// Rows, stat, open, read, unlink.
@@ -39,7 +40,7 @@ package final class ChunkKeeper: Sendable {
     private let stripes = (0..<64).map { _ in Stripe() }
     private let budget = ByteBudget(bytes: ChunkLimits.acceptBytesMax)
     private let waiting = Atomic<Int>(0)
-    /// Writes the chunks that come from other members; nil if a process on this machine may map them.
+    /// Writes the chunks that nobody will read soon; nil if a process on this machine may map them.
     let direct = Mutex<DirectWriter?>(nil)
     /// See `ChunkOptions`.
     let roomRefusal: @Sendable (Int) -> HoldfastError?
@@ -126,16 +127,26 @@ package final class ChunkKeeper: Sendable {
         guard try await writers.run(isNamed) else { return .notNamed }
         // The store refuses wrong bytes.
         let isVerified = isVerified ? true : await HashLanes.shared.digest(of: bytes, mayWait: true) == id
-        return try await writers.run { () throws(HoldfastError) in
-            guard try isNamed() else { return Gate.notNamed }
-            if try self.write(id, bytes, isVerified: isVerified) {
-                self.counters.count {
-                    $0.acceptedChunks += 1
-                    $0.acceptedBytes += UInt64(bytes.readableBytes)
-                }
+        let others = commands.members.everyone.count - 1
+        let (gate, isPassedOn) = try await writers.run { [self] () throws(HoldfastError) in
+            guard try isNamed() else { return (Gate.notNamed, false) }
+            var writer: DirectWriter?
+            if others > 0, fresh.wants(bytes.readableBytes), try !isReadSoon(id) { writer = direct.withLock { $0 } }
+            guard try write(id, bytes, isVerified: isVerified, direct: writer) else { return (.stored, false) }
+            counters.count {
+                $0.acceptedChunks += 1
+                $0.acceptedBytes += UInt64(bytes.readableBytes)
             }
-            return .stored
+            return (.stored, writer != nil)
         }
+        if isPassedOn { try await fresh.keep(id, bytes, readers: others) }
+        return gate
+    }
+
+    /// Whether a pushed chunk's file is needed next: by the other site, by the bucket, in its packed form, or for a delta.
+    private func isReadSoon(_ id: ChunkID) throws(HoldfastError) -> Bool {
+        if commands.hasOtherSite || commands.bucket != nil || form() == .packed { return true }
+        return try rows { try ChunkBases.base(of: id, rows: $0) } != nil
     }
 
     /// Throws `invalidArgument` if the bytes are not those of the name.

@@ -76,19 +76,22 @@ package struct ChunkCopy<Item: Sendable>: Sendable {
 
     private func move(_ item: Item) async throws(HoldfastError) {
         if try await isThere(item) { return }
+        let begun = NIODeadline.now()
+        func takes(_ bytes: ByteBuffer) async throws(HoldfastError) -> Bool {
+            guard try await digest(of: bytes) == id(item) else { return false }  // Keeps (1).
+            try await write(item, bytes)
+            window.moved(bytes.readableBytes, since: begun)
+            return true
+        }
         if let bytes = try await shortcut(item) {
-            if try await digest(of: bytes) == id(item) { return try await write(item, bytes) }  // Keeps (1).
+            if try await takes(bytes) { return }
             try await misled(item)
         }
         for _ in 0..<2 {
             if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
-            let begun = NIODeadline.now()
             let bytes = try await read(item)
             try await rate?.wait(for: bytes.readableBytes)
-            if try await digest(of: bytes) == id(item) {  // Keeps (1).
-                try await write(item, bytes)
-                return window.moved(bytes.readableBytes, since: begun)
-            }
+            if try await takes(bytes) { return }
             try await doubt(item)
         }
         throw HoldfastError(

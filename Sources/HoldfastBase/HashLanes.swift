@@ -25,16 +25,15 @@ package final class HashLanes: Sendable {
         var workers = 0
         var sleepers = 0
         var rate = RecentRate()
-        var lastArrival = NIODeadline.distantPast
+        /// At the recent rate, the next job should have come by then.
+        var nextDue = NIODeadline.distantPast
     }
 
     package static let shared = HashLanes()
     private static let sliceBytes = 128 << 10
-    /// A worker with so many jobs waits for no more.
-    private static let enoughJobs = min(SHA256.lanes, 6)
     /// The longest wait for the next job, and for all of them. Below this many bytes a second, no job waits.
-    private static let gapMax = TimeAmount.milliseconds(SHA256.lanes > 2 ? 40 : 10)
-    private static let waitMax = TimeAmount.milliseconds(120)
+    private static let gapMax = TimeAmount.milliseconds(SHA256.lanes > 2 ? 70 : 20)
+    private static let waitMax = TimeAmount.milliseconds(300)
     private static let rateMin = 30e6
 
     private let workersMax = TransferThreads.ofProcess
@@ -81,7 +80,8 @@ package final class HashLanes: Sendable {
                 state.waiting.append(job)
             }
             state.unfinished += jobs.count
-            state.lastArrival = now
+            let gap = 1.5e9 * Double(ModelLimits.chunkBytesMax) / max(state.rate.add(0, now: now), Self.rateMin)
+            state.nextDue = now + min(.nanoseconds(Int64(gap)), Self.gapMax)
             let added = max(min((state.unfinished - 1) / SHA256.lanes + 1, workersMax) - state.workers, 0)
             state.workers += added
             return (added, state.sleepers > 0)
@@ -99,8 +99,8 @@ package final class HashLanes: Sendable {
                 state.unfinished -= finished.count
                 while jobs.count < SHA256.lanes, let job = state.waiting.popFirst() { jobs.append(job) }
                 if jobs.isEmpty { state.workers -= 1 }
-                let end = jobs.reduce(state.lastArrival + Self.gapMax) { min($0, $1.patientUntil) }
-                guard !jobs.isEmpty, jobs.count < Self.enoughJobs, .now() < end else { return nil }
+                let end = jobs.reduce(state.nextDue) { min($0, $1.patientUntil) }
+                guard !jobs.isEmpty, jobs.count < SHA256.lanes, .now() < end else { return nil }
                 state.sleepers += 1
                 return end - .now()
             }

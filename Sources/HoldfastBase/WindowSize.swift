@@ -1,6 +1,6 @@
 package import NIOCore
 
-/// How much a transfer should have under way: what it completes in two round trips and 0.3 s. So the window
+/// How much a transfer should have under way: what it completes in two round trips and 0.5 s. So the window
 /// grows while that raises the rate, and stays small on a slow link, where chunks would only wait until their deadline.
 /// This is a pure value.
 ///
@@ -11,7 +11,7 @@ package struct WindowSize: Sendable {
     /// A longer round trip is taken for a slow link.
     private static let tripMax = TimeAmount.milliseconds(300)
     /// The time that chunks spend in queues, for the hash and for the disk.
-    private static let queuedSeconds = 0.3
+    private static let queuedSeconds = 0.5
 
     /// The least and the most bytes, in chunks of the largest size.
     package let chunks: ClosedRange<Int>

@@ -162,9 +162,20 @@ package final class Connection: @unchecked Sendable {
             fstat(descriptor, &status) == 0 && offset >= 0 && count >= 0
             && count <= Int(status.st_size) - offset
         let file = SentFile(descriptor)
-        let payloadBytes = opening.readableBytes + count
         // A file that is too short would leave the frame unfinished for ever.
-        guard holdsBytes, admits(), opening.readableBytes <= Int(UInt16.max),
+        return holdsBytes && send(kind, id, flags, opening, .file(file, offset..<offset + count), count: count)
+    }
+
+    /// As `sendFile`, for a chunk in memory, which is not copied (on the loop).
+    package func sendChunk(_ kind: UInt8, id: UInt64, opening: ByteBuffer, _ bytes: ByteBuffer) {
+        if send(kind, id, [], opening, .bytes(bytes), count: bytes.readableBytes) { inMemory += bytes.readableBytes }
+    }
+
+    private func send(
+        _ kind: UInt8, _ id: UInt64, _ flags: FrameFlags, _ opening: ByteBuffer, _ piece: WirePiece, count: Int
+    ) -> Bool {
+        let payloadBytes = opening.readableBytes + count
+        guard admits(), opening.readableBytes <= Int(UInt16.max),
             isAccepted(kind, payloadBytes <= payloadBytesMax ? nil : payloadBytes), let wire
         else {
             return false
@@ -179,7 +190,7 @@ package final class Connection: @unchecked Sendable {
         meter.addSent(purpose, frames: 0, bytes: count)
         isFlushDue = true
         given &+= UInt64(count)
-        if count > 0 { wire.write(.file(file, offset..<offset + count)) }
+        if count > 0 { wire.write(piece) }
         return true
     }
 

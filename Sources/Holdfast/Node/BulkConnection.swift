@@ -30,6 +30,8 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     private enum BulkAnswer: Sendable {
         /// Read from its file only as fast as the other end takes it.
         case file(OutgoingChunk, opening: ByteBuffer = ByteBuffer())
+        /// The raw bytes of a chunk, for `getPacked`.
+        case fresh(ByteBuffer)
         case payload(ByteBuffer)
         case failure(HoldfastError)
     }
@@ -72,6 +74,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             } catch {
                 answer = .failure(error)
             }
+            if case .file(let file, _) = answer { await file.load() }
             if !gate.sender.isMember { times.add(since: arrival) }
             connection.eventLoop.execute {
                 account?.carryOut(-cost)
@@ -104,6 +107,8 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         switch answer {
         case .payload(let payload):
             connection.send(FrameKind.success.rawValue, id: id, payload: payload)
+        case .fresh(let bytes):
+            connection.sendChunk(FrameKind.success.rawValue, id: id, opening: WireChunk.rawMark, bytes)
         case .failure(let error):
             connection.send(FrameKind.failure.rawValue, id: id) { ErrorCodec.encode(error, into: &$0) }
         case .file(let chunk, let opening):
@@ -158,6 +163,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         let file = try await gate.file(of: get.chunk.id)
         var opening = ByteBuffer()
         let chunks = gate.parts.chunks
+        if gate.sender.isMember, let bytes = chunks.keeper.fresh.take(get.chunk.id) { return .fresh(bytes) }
         if file == nil, get.base == nil, await chunks.length(of: get.chunk.id) ?? .max < Self.smallBytes { shrink() }
         if get.takesAnyBase, gate.sender.isMember, let base = try await chunks.keeper.likeness(of: get.chunk.id) {
             opening.writeBytes([PackedGet.baseMark] + base.bytes)

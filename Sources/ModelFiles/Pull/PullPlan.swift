@@ -1,7 +1,9 @@
 internal import Glibc
 internal import HoldfastBase
+internal import NIOCore
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 
 /// What a pull will change in a directory. Making the plan changes nothing.
 ///
@@ -24,6 +26,8 @@ struct PullPlan: Sendable {
     private var seen: [[UInt8]: StandingFile] = [:]
     /// What each file was when it was known to be right.
     private var right: [[UInt8]: StandingFile] = [:]
+    /// The large files, as they were when they were hashed.
+    private var hashed: [[UInt8]: (identity: FileIdentity, digest: Digest)] = [:]
     /// Directories that only earlier versions needed. They go if they become empty.
     private var oldDirectories: Set<[UInt8]> = []
     /// Files with content that no pull gave them.
@@ -50,7 +54,9 @@ struct PullPlan: Sendable {
         for (key, entries) in known where isWhole && !keys.contains(key) { try await planRemoval(entries) }
         removed.sort(by: ModelPath.precedes)
         oldDirectories.subtract(keys.flatMap(Self.directories))
+        try await hashAtOnce(files.filter { $0.bytes > ModelLimits.chunkBytesMax }, meter)
         for file in files { try await plan(file, known: known[Array(file.path.utf8)] ?? [], meter) }
+        hashed = [:]
         if let refusal { throw refusal }  // Keeps (1).
     }
 
@@ -173,12 +179,32 @@ struct PullPlan: Sendable {
         try await WorkThreads.models.run { [root] () throws(HoldfastError) in try StandingFile(path, below: root) }
     }
 
-    /// Which of the entries of one path the file has. It is read in steps, so that a cancelled pull ends.
+    /// Hashes those of the files that are there with the right length.
+    private mutating func hashAtOnce(_ files: [Manifest.File], _ meter: TransferMeter) async throws(HoldfastError) {
+        let found = Mutex(hashed)
+        try await forEach(files, window: ModelLimits.diskJobsMax) { [self] (file) throws(HoldfastError) in
+            guard case .file(let identity) = try await look(at: file.path), identity.bytes == file.bytes else { return }
+            let digest = try await digest(of: file.path, identity, meter)
+            found.withLock { $0[Array(file.path.utf8)] = (identity, digest) }
+        }
+        hashed = found.withLock { $0 }
+    }
+
+    /// Which of the entries of one path the file has.
     private func match(
         _ identity: FileIdentity, among entries: [PullRecord.Entry], _ meter: TransferMeter? = nil
     ) async throws(HoldfastError) -> PullRecord.Entry? {
         let candidates = entries.filter { $0.bytes == identity.bytes }
         guard let path = candidates.first?.path else { return nil }
+        let digest = try await digest(of: path, identity, meter)
+        return candidates.first { $0.sha256 == digest }
+    }
+
+    /// The file is read in steps, so that a cancelled pull ends.
+    private func digest(of path: String, _ identity: FileIdentity, _ meter: TransferMeter?) async throws(HoldfastError)
+        -> Digest
+    {
+        if let known = hashed[Array(path.utf8)], known.identity == identity { return known.digest }
         let file = try await WorkThreads.models.run { [root] () throws(HoldfastError) in
             let (directory, name) = try root.parent(of: path)
             return try directory.file(name, flags: O_RDONLY)
@@ -186,15 +212,13 @@ struct PullPlan: Sendable {
         var hash = SHA256()
         for offset in stride(from: 0, to: identity.bytes, by: ModelLimits.chunkBytesMax) {
             let count = min(ModelLimits.chunkBytesMax, Int(identity.bytes - offset))
-            hash = try await WorkThreads.models.run { [hash] () throws(HoldfastError) in
-                var hash = hash
-                try file.read(count: count, at: offset).withUnsafeBytes { hash.update($0) }
-                return hash
+            let bytes = try await WorkThreads.models.run { () throws(HoldfastError) in
+                ByteBuffer(bytes: try file.read(count: count, at: offset))
             }
+            hash = await HashLanes.shared.adding([(hash, bytes)])[0]
             meter?.add(UInt64(count))
         }
-        let digest = hash.finish()
-        return candidates.first { $0.sha256 == digest }
+        return hash.finish()
     }
 
     private var refusal: HoldfastError? {

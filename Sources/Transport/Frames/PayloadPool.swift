@@ -16,7 +16,7 @@ package final class PayloadPool: Sendable {
     package static let shared = PayloadPool()
     /// The payloads that are worth a buffer of the largest size.
     package static let sizes = (2 << 20)...TransportLimits.bulkPayloadBytesMax
-    private static let keptMax = 32
+    private static let keptMax = 48
     private static let idleMilliseconds = 500
 
     private let state = Mutex(State())

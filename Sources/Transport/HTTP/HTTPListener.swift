@@ -14,12 +14,14 @@ package final class HTTPListener: Sendable {
     private let core: ListenerCore
 
     /// Listens on `endpoint`. Throws `addressInUse` or `bindFailed`.
-    package init(on endpoint: Endpoint, connectionsMax: Int, logger: Logger, handler: @escaping HTTPService.Handler)
+    package init(
+        on endpoint: Endpoint, connectionsMax: Int, threads: Int, logger: Logger, handler: @escaping HTTPService.Handler
+    )
         async throws(TransportError)
     {
         let address = try await Listener.resolve(endpoint)
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let service = HTTPService(on: [group.next()], handler: handler)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: threads)
+        let service = HTTPService(on: Array(group.makeIterator()), handler: handler)
         var settings = TransportSettings(logger: logger)
         settings.connectionsMax = connectionsMax
         let core = ListenerCore(controlLoop: group.next(), settings: settings) { _, _ in
@@ -32,7 +34,8 @@ package final class HTTPListener: Sendable {
                 .serverChannelOption(.maxMessagesPerRead, value: TransportLimits.acceptsPerRound)
                 .serverChannelOption(.backlog, value: TransportLimits.listenBacklog)
                 .childChannelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture { try Self.accept(channel, service, core) }
+                    core.controlLoop.submit { Self.admit(channel, core) }.hop(to: channel.eventLoop)
+                        .flatMapThrowing { try Self.accept(channel, $0, service, core) }
                 }.bind(to: address).get()
         } catch {
             // The first error is the one to report.
@@ -61,9 +64,14 @@ package final class HTTPListener: Sendable {
         }
     }
 
-    private static func accept(_ channel: any Channel, _ service: HTTPService, _ core: ListenerCore) throws {
+    private static func admit(_ channel: any Channel, _ core: ListenerCore) -> ConnectionAccount? {
         core.settings.meter.addAccepted()
-        let account = core.greeted(core.settings.meter.counters.accepted, on: channel, by: .client(name: ""), .request)
+        return core.greeted(core.settings.meter.counters.accepted, on: channel, by: .client(name: ""), .request)
+    }
+
+    private static func accept(
+        _ channel: any Channel, _ account: ConnectionAccount?, _ service: HTTPService, _ core: ListenerCore
+    ) throws {
         let connection = try HTTPConnection(
             over: try SocketWire(channel, .request), service, stranger: nil, account: account)
         guard account == nil else { return }

@@ -33,8 +33,11 @@ public final class WebServer: Sendable {
         }
         // The other half of the files is for what the handler opens.
         let connectionsMax = min(ProcessLimits.raiseFiles() / 2, HTTPLimits.connectionsMax)
+        let threads = try TransferThreads.count(nil)
         do throws(TransportError) {
-            let listener = try await HTTPListener(on: address, connectionsMax: connectionsMax, logger: logger) {
+            let listener = try await HTTPListener(
+                on: address, connectionsMax: connectionsMax, threads: threads, logger: logger
+            ) {
                 await handler(WebRequest(exchange: $0)).answer
             }
             return WebServer(listener)
