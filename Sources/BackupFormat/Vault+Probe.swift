@@ -2,7 +2,6 @@ package import HoldfastBase
 internal import NIOCore
 package import ObjectStores
 internal import ReplicaCore
-internal import Synchronization
 
 // Trying out what a store really does. Its documentation and its configuration do not count.
 extension Vault {
@@ -37,22 +36,19 @@ extension Vault {
         let isBucket = if case .s3 = address { true } else { false }
         // What cannot be deleted stays for ever, so there are fewer tries then.
         let count = deletes && isBucket ? try Self.testObjects() : 10
-        let found = Mutex<(tried: [String], name: String, fault: String?)>(([], "", nil))
-        // A few at a time, so that each is still read at once after its write.
-        try await forEach(0..<count, window: min(count / 10, 16)) { (_) throws(HoldfastError) in
-            guard found.withLock({ $0.fault == nil }) else { return }
-            var (tried, fault) = ([String](), String?.none)
+        var (tried, name) = ([String](), "")
+        var fault: String?
+        // One at a time: beside other writes, a listing that lags by one change would go unnoticed.
+        for _ in 0..<count where fault == nil {
             let bytes = ByteBuffer(string: Repository.newRun())
-            let name = try await self.putProbe(bytes, tried: &tried)
+            name = try await putProbe(bytes, tried: &tried)
             if try await other.list(name).map(\.bytes) != [UInt64(bytes.readableBytes)] {
                 fault =
                     "does not list an object at once after it has taken it. A clean-up could then delete what is still needed"
             } else if try await other.get(name, bytesMax: 4_096) != bytes {
                 fault = "gives back other bytes than it has taken"
             }
-            found.withLock { $0 = ($0.tried + tried, name, $0.fault ?? fault) }
         }
-        let (tried, name, fault) = found.withLock { $0 }
         let keepsVersions = self.keepsVersions
         let takesSecondWrite = try await overwrites(name, replacing: false)
         var allowsReplacing = true

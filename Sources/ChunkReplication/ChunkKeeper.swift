@@ -39,6 +39,7 @@ package final class ChunkKeeper: Sendable {
     package let readers: WorkThreads
     private let stripes = (0..<64).map { _ in Stripe() }
     private let budget = ByteBudget(bytes: ChunkLimits.acceptBytesMax)
+    private let disk: DiskQueue
     private let waiting = Atomic<Int>(0)
     /// Writes the chunks that nobody will read soon; nil if a process on this machine may map them.
     let direct = Mutex<DirectWriter?>(nil)
@@ -66,6 +67,7 @@ package final class ChunkKeeper: Sendable {
         self.form = form
         self.store = store
         self.commands = commands
+        disk = DiskQueue(most: writers)
         self.writers = WorkThreads(count: writers)
         self.readers = WorkThreads(count: readers)
     }
@@ -220,7 +222,6 @@ package final class ChunkKeeper: Sendable {
         _ id: ChunkID, _ bytes: ByteBuffer, isVerified: Bool, direct: DirectWriter? = nil
     ) throws(HoldfastError) -> Bool {
         try writing(id) { () throws(HoldfastError) in
-            let begun = NIODeadline.now()
             let isHere = try Self.asking { () throws(ChunkError) in try store.contains(id) }
             if !isHere, let refusal = roomRefusal(bytes.readableBytes) {
                 counters.count { $0.refusedFull += 1 }
@@ -232,9 +233,13 @@ package final class ChunkKeeper: Sendable {
                     (chunk) throws(ChunkError) in
                     var chunk = chunk
                     chunk.direct = direct
-                    return try store.write([chunk]) > 0
+                    return try disk.inTurn(isHere ? 0 : (packed ?? bytes).readableBytes) { () throws(ChunkError) in
+                        let begun = NIODeadline.now()
+                        let count = try store.write([chunk])
+                        countWriting(since: begun)
+                        return count > 0
+                    }
                 }
-                countWriting(since: begun)
                 // The sums serve only readers of raw files.
                 guard let packed else {
                     BlockSums.note(id, checked: bytes)

@@ -9,7 +9,7 @@ package struct ChunkOptions: Sendable {
     package var sweepMilliseconds: UInt64 = 60_000
     /// How often the node checks that the files of all published chunks are there.
     package var lookMilliseconds = ChunkLimits.lookMilliseconds
-    /// Threads that hash, write and fsync.
+    /// Threads that pack, write and fsync.
     package var writerThreads = 3
     /// Threads that read rows and files.
     package var readerThreads = 2

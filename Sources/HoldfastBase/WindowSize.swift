@@ -9,7 +9,7 @@ package struct WindowSize: Sendable {
     /// The most requests under way. Each may have a file open.
     package static let requestsMax = min(64, TransferThreads.filesMax / 16)
     /// A longer round trip is taken for a slow link.
-    private static let tripMax = TimeAmount.milliseconds(300)
+    private static let tripMax = TimeAmount.milliseconds(200)
     /// The time that chunks spend in queues, for the hash and for the disk.
     private static let queuedSeconds = 0.5
 

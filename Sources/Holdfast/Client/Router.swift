@@ -89,6 +89,8 @@ final class Router: Sendable {
     static let attemptMilliseconds: Int64 = 3_000
     /// The longest that a transfer waits for a bulk connection while other clients have them all.
     private static let roomPatience = TimeAmount.hours(1)
+    /// A chunk that one node leaves unanswered for longer gets a second timeout.
+    private static let silenceMin = TimeAmount.seconds(6)
     /// A client that lives no longer than this need not learn.
     static let firstLearningPause = TimeAmount.seconds(1)
 
@@ -232,7 +234,7 @@ final class Router: Sendable {
         var attempts = Attempts(isWrite: isWrite)
         let begun = NIODeadline.now()
         let patience = deadline - begun
-        var deadline = deadline
+        var (deadline, hasMovedOn) = (deadline, false)
         while true {
             await seat?.fill(with: self, deadline: deadline)
             let target: any RequestTarget
@@ -241,6 +243,7 @@ final class Router: Sendable {
             } catch {
                 throw attempts.outcome(after: error)
             }
+            let asked = NIODeadline.now()
             do throws(CallFailure) {
                 return try await call(target, deadline, false)
             } catch {
@@ -256,6 +259,12 @@ final class Router: Sendable {
                 if waitsForRoom, error.isRefusedHello, error.error.code == .overloaded {
                     deadline = max(deadline, min(.now() + patience, begun + Self.roomPatience))
                     state.withLock { $0.crowdedUntil = .now() + .seconds(10) }
+                }
+                // A node that dies without a word takes the whole timeout of a chunk. The others get their own.
+                if waitsForRoom, !hasMovedOn, !error.isAnswer, .now() > asked + Self.silenceMin,
+                    state.withLock({ $0.targets.count > 1 && $0.outage == nil })
+                {
+                    (deadline, hasMovedOn) = (.now() + patience, true)
                 }
                 seat?.leave(target.name)
                 let isNamed = failed(target, error.error)

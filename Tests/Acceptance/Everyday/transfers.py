@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import signal
 from collections import Counter
 
 import pytest
@@ -12,6 +13,7 @@ from harness.folders import files_in
 from harness.links import Link
 from harness.pairs import await_standby, follow
 from harness.small_models import folder
+from harness.waits import until
 from harness.weights import Weights
 
 from .packing import damage
@@ -60,6 +62,17 @@ def test_a_wrong_number_of_threads_is_refused(world):
     site = world.site()
     for value in ("0", "65", "many", "2.5"):
         site("model", "list", status="failure", says="from 1 to 64", HOLDFAST_TRANSFER_THREADS=value)
+
+
+def test_a_push_outlives_a_node_that_freezes(world):
+    site, files = world.site(3), {"a": world.random.randbytes(24 << 20)}
+    push = site.begin("model", "push", "m", folder(world, files), "--rate-limit", "8MB", "--timeout", 10)
+    node = until("a node had a chunk", lambda: next(
+        (each for each in site.nodes if any(each.directory.glob("chunks/??/*"))), None), pause=0.002)
+    node.process.send_signal(signal.SIGSTOP)
+    push.end()
+    node.kill()
+    expect(site.pull("m") == files, "the pull gave other bytes")
 
 
 def test_a_pull_needs_few_open_files(world):
