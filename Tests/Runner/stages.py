@@ -33,7 +33,7 @@ class Phase(enum.IntEnum):
 
     @property
     def lanes(self):
-        return {Phase.COMPUTE: PROCESSORS, Phase.WAIT: min(2 * PROCESSORS, 8), Phase.PAIRED: 2,
+        return {Phase.COMPUTE: PROCESSORS, Phase.WAIT: min(2 * PROCESSORS + 1, 8), Phase.PAIRED: 2,
                 Phase.BACKGROUND: PROCESSORS}.get(self, 1)
 
 
@@ -125,9 +125,9 @@ LONG = [
     Stage("seeds", "400 simulated clusters, 200 pairs of sites", Phase.BACKGROUND, seeds, ("optimised",)),
     Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
           ("iproute2", "nftables")),
+    suite("released", "the stores, verbs and metrics of each release", "Released", phase=Phase.WAIT),
     tests("disasters", "two sites, damage and liars, in one process", Phase.WAIT),
     tests("processes", "real processes, with failing disks and links", Phase.WAIT, OPTIMISED, packages=("openssl",)),
-    suite("released", "the stores, verbs and metrics of each release", "Released", phase=Phase.WAIT),
     outside("sites", "a failover between two sites", "Cluster/two-sites", "--seconds", "2", "--model-bytes",
             str(8 << 20), packages=("iproute2", "nftables")),
     outside("rates", "the quickstart with the fast program", "Cluster/quickstart", "--optimised",

@@ -148,12 +148,14 @@ def test_a_commit_between_the_deletions_of_a_long_move_loses_no_alias(world):
         commit(door, "org/m", inline("f", b"%d" % number))
     site("model", "alias", "set", "org/m", "prod", 2)
     steps = [("n/resolve/prod", 200, lambda: site("model", "alias", "set", "org/m", "prod", 3)),
+             ("n/resolve/31", 200, lambda: None),
              ("m/resolve/1", 404, lambda: commit(door, "org/m", inline("g", b"late")))]
 
     def act():
         if door.get(f"/org/{steps[0][0]}/f", status=None).status == steps[0][1]:
             steps.pop(0)[2]()
-        link.left = 1 if steps else 0
+        # A look after each answer of the long copy would take most of the move's time.
+        link.left = {0: 0, 2: 10}.get(len(steps), 1)
 
     link.left, link.act = 1, act
     rename(Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token), "org/m", "org/n", 200)
