@@ -66,7 +66,7 @@ def test_a_wrong_number_of_threads_is_refused(world):
 
 def test_a_push_outlives_a_node_that_freezes(world):
     site, files = world.site(3), {"a": world.random.randbytes(24 << 20)}
-    push = site.begin("model", "push", "m", folder(world, files), "--rate-limit", "8MB", "--timeout", 10)
+    push = site.begin("model", "push", "m", folder(world, files), "--rate-limit", "8MB")
     node = until("a node had a chunk", lambda: next(
         (each for each in site.nodes if any(each.directory.glob("chunks/??/*"))), None), pause=0.002)
     node.process.send_signal(signal.SIGSTOP)
