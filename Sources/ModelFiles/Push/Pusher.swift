@@ -102,9 +102,6 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         var failure = error
         // Every step of a push may be repeated, so nobody has to check first.
         failure.message.trimPrefix(HoldfastError.unansweredWrite)
-        if error.code == .alreadyExists, error.message.contains(" has another chunk at position ") {
-            failure.message += " It was begun with other files. Push again, without the upload's ID."
-        }
         if error.code == .outcomeUnknown {
             failure.message = "It is not known whether the version was published. " + failure.message
         }
