@@ -33,6 +33,21 @@ import Testing
         #expect(try bytes(of: file.path).elementsEqual(content))
     }
 
+    @Test(.enabled(if: ScratchDirectory.bypassesCache, "the temporary directory must take direct writes"))
+    func `a whole huge page and the blocks behind it bypass the cache`() throws {
+        let scratch = try ScratchDirectory()
+        var random = SeededRandom(seed: 6)
+        let content = random.noise((4 << 20) - 5)
+        let aligned = UnsafeMutableRawBufferPointer.allocate(byteCount: content.count, alignment: 2 << 20)
+        defer { aligned.deallocate() }
+        aligned.copyBytes(from: content)
+        let file = try OpenFile(scratch("file"), O_RDWR | O_CREAT)
+        let done = try DirectWriter().write(.init(aligned), to: file.descriptor, path: file.path, at: 0)
+        #expect(done == 0..<(4 << 20) - Self.block)
+        #expect(try cachedBytes(of: file.path) == 0)
+        #expect(try bytes(of: file.path).elementsEqual(content[done]))
+    }
+
     @Test(.enabled(if: ScratchDirectory.canMount, "only root may mount the file system that this needs"))
     func `a file system without direct writes leaves all bytes to the caller`() throws {
         let scratch = try ScratchDirectory()

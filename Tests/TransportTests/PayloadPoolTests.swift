@@ -16,4 +16,16 @@ import Testing
         }
         #expect(slices.map { $0?.readableBytesView.first } == [0, 2, 4])
     }
+
+    @Test func `a chunk begins a huge page behind any head, and a free buffer is used again`() {
+        let pool = PayloadPool()
+        let starts = [0, 1, 60, UInt16.max].map { head in
+            var buffer = pool.take(Int(head) + 4 << 20, head: head)
+            buffer.writeRepeatingByte(7, count: Int(head) + 4 << 20)
+            pool.keep(buffer)
+            return buffer.withUnsafeReadableBytes { Int(bitPattern: $0.baseAddress) + Int(head) }
+        }
+        #expect(starts.allSatisfy { $0 % (2 << 20) == 0 })
+        #expect(Set(starts).count == 1)
+    }
 }

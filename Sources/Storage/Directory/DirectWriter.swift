@@ -43,9 +43,14 @@ package final class DirectWriter: Sendable {
         let (buffer, begun) = (takeBuffer(), ContinuousClock.now)
         var (done, failure) = (start, Int32(0))
         while done < end, failure == 0 || failure == EINTR {
-            let piece = UnsafeRawBufferPointer(rebasing: bytes[done..<min(end, done + buffer.count)])
-            buffer.copyMemory(from: piece)
-            let count = pwrite(descriptor, buffer.baseAddress, piece.count, off_t(offset + done))
+            let rest = bytes[done..<end]
+            var piece = UnsafeRawBufferPointer(rebasing: rest.dropLast(rest.count % Self.bufferBytes))
+            // Whole huge pages, as those of a received chunk, need no copy.
+            if piece.isEmpty || Int(bitPattern: piece.baseAddress) % Self.bufferBytes != 0 {
+                buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: rest.prefix(buffer.count)))
+                piece = UnsafeRawBufferPointer(rebasing: buffer.prefix(rest.count))
+            }
+            let count = pwrite(descriptor, piece.baseAddress, piece.count, off_t(offset + done))
             (done, failure) = count < 0 ? (done, errno) : (done + count, 0)
         }
         state.withLock { state in

@@ -144,14 +144,14 @@ package struct FrameDecoder: Sendable {
         Self.check(part, &pending)
         let arrived = held.readableBytes + part.readableBytes
         if let pool, held.readableBytes == 0, PayloadPool.sizes.contains(total) {
-            held = pool.take(total)
+            held = pool.take(total, head: pending.header.summedBytes)
         } else if held.capacity < arrived {
             held.reserveCapacity(min(total, max(arrived * 4, TransportLimits.payloadReserveBytesMin)))
         }
         held.writeBuffer(&part)
         guard held.readableBytes == total else { return nil }
-        let payload = held
-        pool?.keep(payload)
+        let payload = held.slice()
+        pool?.keep(held)
         held = ByteBuffer()
         return payload
     }

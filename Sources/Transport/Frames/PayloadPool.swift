@@ -1,4 +1,5 @@
 internal import Dispatch
+internal import Glibc
 package import NIOCore
 internal import Synchronization
 
@@ -16,22 +17,33 @@ package final class PayloadPool: Sendable {
     package static let shared = PayloadPool()
     /// The payloads that are worth a buffer of the largest size.
     package static let sizes = (2 << 20)...TransportLimits.bulkPayloadBytesMax
+    private static let hugePageBytes = 2 << 20
     private static let keptMax = 48
     private static let idleMilliseconds = 500
 
     private let state = Mutex(State())
 
-    /// An empty buffer with room for `count` bytes.
-    package func take(_ count: Int) -> ByteBuffer {
+    /// An empty buffer with room for `count` bytes. In a large one, the byte after the first `head` bytes begins a huge
+    /// page, so a disk can take a chunk from there without a copy.
+    package func take(_ count: Int, head: UInt16 = 0) -> ByteBuffer {
         guard Self.sizes.contains(count) else { return ByteBufferAllocator().buffer(capacity: count) }
-        let free = state.withLock { state -> ByteBuffer? in
+        var free = state.withLock { state -> ByteBuffer? in
             for index in (0..<state.kept.count).reversed()
             where state.kept[index].buffer.modifyIfUniquelyOwned({ $0.clear() }) != nil {
                 return state.kept.remove(at: index).buffer
             }
             return nil
         }
-        return free ?? ByteBufferAllocator().buffer(capacity: Self.sizes.upperBound)
+        let (page, headMax) = (Self.hugePageBytes, Int(UInt16.max))
+        var buffer = free.take() ?? ByteBufferAllocator().buffer(capacity: headMax + page + Self.sizes.upperBound)
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { room in
+            let start = headMax + page - (Int(bitPattern: room.baseAddress) + headMax) % page
+            // Only advice: small pages work too. A huge page that is half used would take memory that nobody counts.
+            _ = madvise(room.baseAddress?.advanced(by: start), (count - Int(head)) / page * page, MADV_HUGEPAGE)
+            return start - Int(head)
+        }
+        buffer.moveReaderIndex(to: buffer.writerIndex)
+        return buffer
     }
 
     /// A buffer from `take` is filled.
