@@ -12,7 +12,7 @@ internal import Synchronization
 ///
 /// Invariants:
 /// 1. A chunk is fetched once at a time, however many ask for it; the others wait for that one.
-/// 2. Chunks under way never pass `ChunkLimits.peerBytesMax` from the peers, and `ChunkLimits.fetchBytesMax` from the bucket.
+/// 2. Chunks under way never pass `ChunkLimits.peerBytesMax` from the peers, and `ChunkLimits.prefetchChunks` from the bucket.
 /// 3. Every chunk is checked against its name before it is kept; a peer that sent other bytes is told to look at its copy.
 package final class Fetcher: Sendable {
     /// What one look through a list came to.
@@ -56,7 +56,8 @@ package final class Fetcher: Sendable {
     private let reader: PeerReader
     private let nest: TaskNest
     private let announcementWait: TimeAmount
-    private let budget = ByteBudget(bytes: ChunkLimits.fetchBytesMax)
+    /// For all chunks that come from the bucket in the background.
+    let bucketWindow = TransferWindow(chunks: ChunkLimits.prefetchChunks)
     private let peerBudget = ByteBudget(bytes: ChunkLimits.peerBytesMax)
     private let state = Mutex(State())
 
@@ -146,14 +147,16 @@ package final class Fetcher: Sendable {
 
     /// Returns false if the chunk has no row. A cluster that leaves its bucket takes no new rows, so it then searches.
     private func fetchFromBucket(_ id: ChunkID) async throws(HoldfastError) -> Bool {
-        let hasRow = try await keeper.object(of: id) != nil
-        guard hasRow || commands.bucket?.isLeaving == true else { return false }
-        try await budget.take(ChunkLimits.chunkBytesMax)
-        defer { budget.give(ChunkLimits.chunkBytesMax) }
-        guard let bytes = hasRow ? try await bucket.read(id) : try await bucket.search(id) else { return false }
+        let length = try await keeper.object(of: id).map { Int(clamping: $0.row.rawBytes) }
+        guard length != nil || commands.bucket?.isLeaving == true else { return false }
+        let cost = try await bucketWindow.take(length)
+        defer { bucketWindow.give(cost) }
+        let begun = NIODeadline.now()
+        guard let bytes = length != nil ? try await bucket.read(id) : try await bucket.search(id) else { return false }
         try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
             try await keeper.keep(fetched: id, bytes, direct: keeper.direct.withLock { $0 })
         }
+        bucketWindow.moved(bytes.readableBytes, since: begun)
         return true
     }
 
@@ -256,8 +259,8 @@ package final class Fetcher: Sendable {
         let (sources, answered) = await locate(lacking, at: holders.isEmpty ? others : holders)
         let outcome = Mutex(Result())
         let haveAllAnswered = answered.isSuperset(of: others)
-        await forEach(lacking.enumerated(), window: ChunkLimits.peerChunks.upperBound) {
-            place, id in
+        // Each chunk then waits for the window of its source.
+        await forEach(lacking.enumerated(), window: WindowSize.requestsMax) { place, id in
             do throws(HoldfastError) {
                 // Each chunk begins with another of its holders, so that all of them share the load.
                 let known = sources[place]

@@ -9,8 +9,10 @@ package enum ChunkLimits {
     package static let acceptBytesMax = 16 * chunkBytesMax
     /// Chunks that may wait for those bytes; their own bytes lie in their connections' buffers, 4 a connection.
     package static let acceptWaitersMax = 256
-    /// Bytes of chunks being fetched from the bucket in the background: 8 chunks.
+    /// Bytes of the objects that a node reads at once only to check them: 8 chunks.
     package static let fetchBytesMax = 8 * chunkBytesMax
+    /// The window for chunks that a node fetches from the bucket in the background. It leaves room for readers.
+    package static let prefetchChunks = 8...12
     /// The windows for the bucket, in chunks. A write holds its chunk raw, packed and encrypted.
     package static let bucketReadChunks = 16...20
     package static let bucketWriteChunks = 8...12

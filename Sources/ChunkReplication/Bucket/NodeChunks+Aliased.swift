@@ -10,6 +10,7 @@ extension NodeChunks {
     package func cacheAliased(readsBucket: Bool) async throws(HoldfastError) {
         if cache.bytes == nil { try await cache.look() }
         let hasRoom = Mutex(true)
+        let window = fetcher.bucketWindow
         for (record, _) in try await keeper.allKept().kept.reversed() where hasRoom.withLock({ $0 }) {
             let chunks = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
                 try keeper.rows { rows in
@@ -17,13 +18,16 @@ extension NodeChunks {
                         ? ModelReader.chunks(of: record, rows: rows) : []
                 }
             }
-            try await forEach(chunks, window: ChunkLimits.peerChunks.lowerBound) {
-                [self] (id) throws(HoldfastError) in
-                guard hasRoom.withLock({ $0 }), let bytes = try await absentBytes(of: id, readsBucket: readsBucket)
-                else { return }
+            var rest = chunks.makeIterator()
+            try await window.run(
+                next: { hasRoom.withLock { $0 } ? rest.next() : nil }, bytes: { await length(of: $0) }
+            ) { [self] id in
+                let begun = NIODeadline.now()
+                guard let bytes = try await absentBytes(of: id, readsBucket: readsBucket) else { return }
                 guard try await cache.takeRoom(for: bytes.readableBytes) else { return hasRoom.withLock { $0 = false } }
                 defer { cache.wrote(bytes.readableBytes) }
                 try await keeper.keep(fetched: id, bytes, direct: keeper.direct.withLock { $0 })
+                window.moved(bytes.readableBytes, since: begun)
             }
         }
     }
