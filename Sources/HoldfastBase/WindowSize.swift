@@ -8,6 +8,10 @@ package import NIOCore
 package struct WindowSize: Sendable {
     /// The most requests under way. Each may have a file open.
     package static let requestsMax = min(64, TransferThreads.filesMax / 16)
+    /// The memory that the machine or the cgroup allows this process; 0 if that is unknown.
+    package static let memoryBytesOfProcess = ProcessUse().memoryBytesMax
+    /// A window grows to at most one part in so many of that. A push holds about three times its window.
+    private static let memoryShare: UInt64 = 8
     /// A longer round trip is taken for a slow link.
     private static let tripMax = TimeAmount.milliseconds(200)
     /// The time that chunks spend in queues, for the hash and for the disk.
@@ -20,8 +24,9 @@ package struct WindowSize: Sendable {
     private var rates = (bytes: RecentRate(), requests: RecentRate())
     private var trips = (large: tripMax, any: tripMax)
 
-    package init(chunks: ClosedRange<Int>) {
-        self.chunks = chunks
+    package init(chunks: ClosedRange<Int>, memoryBytes: UInt64 = memoryBytesOfProcess) {
+        let fitting = memoryBytes == 0 ? .max : Int(memoryBytes / Self.memoryShare) / ModelLimits.chunkBytesMax
+        self.chunks = chunks.lowerBound...max(min(chunks.upperBound, fitting), chunks.lowerBound)
         (bytes, requests) = (chunks.lowerBound * ModelLimits.chunkBytesMax, chunks.lowerBound)
     }
 

@@ -4,10 +4,10 @@ import Testing
 
 @Suite struct WindowSizeTests {
     /// Moves chunks over a link that queues what it cannot carry yet.
-    private func transfer(_ count: Int, of bytes: Int, rate: Double, trip: Double) -> (
+    private func transfer(_ count: Int, of bytes: Int, rate: Double, trip: Double, memory: UInt64 = 0) -> (
         seconds: Double, size: WindowSize
     ) {
-        var size = WindowSize(chunks: ModelLimits.pullChunks)
+        var size = WindowSize(chunks: ModelLimits.pullChunks, memoryBytes: memory)
         var underWay: [(cost: Int, begun: Double, end: Double)] = []
         var (now, free, left) = (0.0, 0.0, count)
         for _ in 0..<count {
@@ -31,6 +31,12 @@ import Testing
         var idle = size
         idle.update(now: .uptimeNanoseconds(UInt64((seconds + 60) * 1e9)))
         #expect(idle.bytes == 32 << 20)
+    }
+
+    @Test(arguments: [(128, 32), (512, 64), (8_192, 128)])
+    func `a window stays within an eighth of a container's memory, or at its least size`(limit: Int, window: Int) {
+        #expect(
+            transfer(500, of: 4 << 20, rate: 1e9, trip: 0.1, memory: UInt64(limit << 20)).size.bytes == window << 20)
     }
 
     @Test(arguments: [(1e6, 0.1), (1e7, 0.05)])

@@ -2,21 +2,24 @@ internal import Glibc
 internal import Storage
 
 /// The memory that this process uses, and the memory and processors that the machine and its cgroups allow it.
-struct ProcessUse: Sendable {
-    let memoryBytes: UInt64
+package struct ProcessUse: Sendable {
+    package let memoryBytes: UInt64
     /// 0 if the system does not tell.
-    let memoryBytesMax: UInt64
-    let processorsMax: Double
+    package let memoryBytesMax: UInt64
+    package let processorsMax: Double
 
     /// The processor time of all threads since the process began.
-    static var processorSeconds: Double {
+    package static var processorSeconds: Double {
         var time = timespec()
         clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time)
         return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
     }
 
-    /// Reads `/proc` and the cgroups, and blocks meanwhile. Tests set `root` to a folder with their own files.
-    init(root: String = "", processors: Int = sysconf(Int32(_SC_NPROCESSORS_ONLN))) {
+    /// Reads `/proc` and the cgroups, and blocks meanwhile.
+    package init() { self.init(root: "", processors: sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
+
+    /// Tests set `root` to a folder with their own files.
+    package init(root: String, processors: Int) {
         // Most of the files exist only in one version of cgroups. A file that cannot be read sets no limit.
         func lines(_ path: String) -> [[Substring]] {
             String(decoding: (try? PrivateFile.read(root + path)) ?? [], as: UTF8.self).split(separator: "\n")
