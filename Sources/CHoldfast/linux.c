@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <malloc.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/random.h>
@@ -83,6 +84,20 @@ int chf_lasting_inode(int descriptor, uint64_t *inode) {
     case 0x65735546: case 0xFF534D42: case 0xFE534D42: case 0x4d44: case 0x2011BAB0: *inode = 0; break;
     default: *inode = file.st_ino;
     }
+    return 0;
+}
+
+int chf_has_writer(int descriptor) {
+    struct statfs system;
+    if (fstatfs(descriptor, &system) != 0) return 0;
+    switch ((uint32_t)system.f_type) {
+    // NFS, CIFS and SMB2 also refuse a lease that their server has not granted.
+    case 0x6969: case 0xFF534D42: case 0xFE534D42: return 0;
+    }
+    // A writer that comes during the lease sends a signal. The usual one would end the process, and this one is ignored.
+    if (fcntl(descriptor, F_SETSIG, SIGURG) != 0) return 0;
+    if (fcntl(descriptor, F_SETLEASE, F_RDLCK) != 0) return errno == EAGAIN;
+    (void)fcntl(descriptor, F_SETLEASE, F_UNLCK);
     return 0;
 }
 

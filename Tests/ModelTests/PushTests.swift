@@ -156,6 +156,26 @@ import Testing
         plane.checkRules()
     }
 
+    @Test(.timeLimit(.minutes(1))) func `lost chunks are sent again several at a time`() async throws {
+        let scratch = try ScratchDirectory()
+        for number in 0..<6 { try scratch.write("\(number)", [UInt8(number)]) }
+        let (publishes, resends, third) = (Atomic(0), Atomic(0), ChunkQueue<Bool>())
+        let plane = MemoryPlane(
+            beforeSend: { (_, _) throws(HoldfastError) in
+                guard publishes.load(ordering: .relaxed) > 0 else { return }
+                // No chunk is answered before three are under way.
+                if resends.add(1, ordering: .relaxed).newValue == 3 { third.finish() }
+                _ = try await third.next()
+            },
+            beforePublish: { (plane) throws(HoldfastError) in
+                guard publishes.add(1, ordering: .relaxed).newValue == 1 else { return }
+                plane.state.withLock { $0.chunks.removeAll() }
+            })
+        let result = try await push(scratch.path, plane)
+        #expect(resends.load(ordering: .relaxed) == result.model.chunks)
+        plane.checkRules()
+    }
+
     @Test func `a publish that lacks chunks of a lost node is tried again, one that lacks none is not`() async throws {
         let scratch = try ScratchDirectory()
         try scratch.write("a", [1, 2, 3])
@@ -315,6 +335,28 @@ import Testing
         #expect(error?.code == Self.changes[index].code, "\(Self.changes[index].what): \(String(describing: error))")
         #expect(error?.message.contains("weights.bin") == true)
         #expect(plane.state.withLock { $0.published.isEmpty })
+    }
+
+    @Test(arguments: [true, false])
+    func `a file that a program has mapped is pushed only if it stays the same`(changes: Bool) async throws {
+        let scratch = try ScratchDirectory()
+        let descriptor = open(try scratch.write("weights.bin", [1, 2, 3]), O_RDWR)
+        let mapping = try #require(mmap(nil, 3, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0))
+        close(descriptor)
+        defer { munmap(mapping, 3) }
+        // Only the first write to a page changes the file's times.
+        mapping.storeBytes(of: 4, as: UInt8.self)
+        let address = Int(bitPattern: mapping)
+        let plane = MemoryPlane(beforeSend: { (_, _) in
+            if changes { UnsafeMutableRawPointer(bitPattern: address)?.storeBytes(of: 5, as: UInt8.self) }
+        })
+        if changes {
+            let error = await failure { () throws(HoldfastError) in try await push(scratch.path, plane) }
+            #expect(error?.code == .preconditionFailed)
+        } else {
+            _ = try await push(scratch.path, plane)
+        }
+        #expect(plane.state.withLock { $0.published.count } == (changes ? 0 : 1))
     }
 
     @Test func `a link to a file is pushed as that file, under the name of the link`() async throws {

@@ -75,6 +75,14 @@ private func noise(_ count: Int, seed: UInt64) -> [UInt8] {
         #expect(Set(roots) == [wanted.root])
     }
 
+    @Test(.timeLimit(.minutes(1))) func `tiny files do not keep the buffers that large ones need`() async throws {
+        let tiny = (0..<250).map { FileSource(path: "a\($0)", content: Array("\($0)".utf8)) }
+        let large = [15, 8].map { source("z\($0)", noise($0 << 20, seed: UInt64($0)), stated: $0 << 20) }
+        let plane = MemoryPlane()
+        #expect(try await push(tiny + large, plane).model.files == 252)
+        plane.checkRules()
+    }
+
     @Test func `a file that is not as stated publishes nothing, and ends the upload`() async throws {
         let file = FileSource(path: "a", content: [1])
         let cases: [(String, [FileSource])] = [

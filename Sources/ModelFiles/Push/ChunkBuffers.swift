@@ -7,7 +7,7 @@ package final class ChunkBuffer: Sendable {
     // Under a lock and changed in place: a second reference would make the next write copy the chunk.
     private let buffer: Mutex<ByteBuffer>
     /// What the pool counts for it.
-    fileprivate let cost: Int
+    let cost: Int
 
     fileprivate init(_ buffer: ByteBuffer, cost: Int) {
         self.buffer = Mutex(buffer)

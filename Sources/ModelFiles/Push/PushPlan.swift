@@ -1,3 +1,4 @@
+internal import CHoldfast
 internal import Glibc
 package import HoldfastBase
 internal import ReplicaCore
@@ -26,6 +27,8 @@ package struct PushPlan: Sendable {
     /// It has the same files, in the same order.
     private let listing: FolderListing
     private let hubNotes: HubNotes
+    /// The places of the files that a program had open for writing. A write through a mapping may change no time.
+    private var writable: Set<Int> = []
 
     private var root: DirectoryHandle { listing.root }
 
@@ -83,7 +86,8 @@ package struct PushPlan: Sendable {
             let file = files[place]
             guard entry.identity == file.identity else { throw Self.changed(file) }
             // Either only its attributes have changed, or the writer has set the old time again.
-            if entry.touched != listing.files[place].touched, try digest(of: file) != manifest.files[place].sha256 {
+            let isTouched = entry.touched != listing.files[place].touched
+            if isTouched || writable.contains(place), try digest(of: file) != manifest.files[place].sha256 {
                 throw Self.changed(file)
             }
         }
@@ -130,6 +134,7 @@ package struct PushPlan: Sendable {
         }
         let layout = try FileLayout(path: entry.path, bytes: bytes, from: opened.read(count:at:))
         if let warning = layout.warning { warnings.append(warning) }
+        if chf_has_writer(opened.descriptor) == 1 { writable.insert(files.count) }
         files.append(File(path: entry.path, identity: entry.identity, layout: layout))
         totalBytes += bytes
         return nil

@@ -68,7 +68,14 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
     func add(firstOrdinal: Int, ids: [ChunkID], bases: ChunkBases?) async throws(HoldfastError) {
         try await step { () throws(HoldfastError) in
             if isPublished { return }  // Keeps (3).
-            try await plane.add(id, firstOrdinal: firstOrdinal, ids: ids, bases: bases)
+            do throws(HoldfastError) {
+                try await plane.add(id, firstOrdinal: firstOrdinal, ids: ids, bases: bases)
+            } catch var error {
+                if error.code == .alreadyExists {
+                    error.message += " It was begun with other files. Push again, without the upload's ID."
+                }
+                throw error
+            }
         }
         state.withLock { ($0.lastUse, $0.isEmpty) = (.now, false) }
     }

@@ -51,39 +51,39 @@ extension Pusher {
     /// Asks the node for every chunk of the upload and sends again what it lacks, read and hashed anew: keeps (3).
     /// Returns how many those were.
     func resendLost(_ tail: ManifestChunks) async throws(HoldfastError) -> Int {
-        let count = ledger.count
-        var first = 0
-        var lost = 0
+        var lost: [Int] = []
+        for first in stride(from: 0, to: ledger.count, by: ModelLimits.haveChunksMax) {
+            let count = min(ledger.count - first, ModelLimits.haveChunksMax)
+            let present = try await upload.have(firstOrdinal: first, count: count)
+            lost += present.indices.filter { !present[$0] }.map { first + $0 }
+        }
+        var rest = lost.makeIterator()
         // Ordinals follow the order of the streams, so each is opened once for all that it has lost.
-        var opened: OpenInput?
-        while first < count {
-            let asked = min(count - first, ModelLimits.haveChunksMax)
-            let present = try await upload.have(firstOrdinal: first, count: asked)
-            for (index, isPresent) in present.enumerated() where !isPresent {
-                try await resend(first + index, tail, &opened)
-                lost += 1
+        var opened: (index: Int, reader: any PushReader)?
+        func next() async throws(HoldfastError) -> Lost? {
+            guard let ordinal = rest.next() else { return nil }
+            switch ledger[ordinal].place {
+            case .manifest(let part): return (ordinal, part.map { tail.parts[$0].bytes } ?? tail.root.bytes, nil)
+            case .file(let index, let offset, let bytes):
+                if opened?.index != index { opened = (index, input.reader(of: index)) }
+                let buffer = try await buffers.take(bytes)
+                try await opened?.reader.read(bytes, at: offset, into: buffer)
+                return (ordinal, buffer.bytes, (index, buffer))
             }
-            first += asked
         }
-        return lost
+        let window = TransferWindow(chunks: ModelLimits.pushChunks)
+        try await window.run(next: { try await next() }, bytes: { $0.bytes.readableBytes }) { item in
+            // Also after a failure, because `next` may be waiting for this buffer.
+            defer { if let buffer = item.file?.buffer { buffers.give(buffer) } }
+            let id = ledger[item.ordinal].id
+            if let index = item.file?.index, await HashLanes.shared.digest(of: item.bytes, mayWait: true) != id {
+                throw input.changed(at: index)
+            }
+            try await send(item.ordinal, id, item.bytes, through: window)
+        }
+        return lost.count
     }
 
-    private typealias OpenInput = (index: Int, reader: any PushReader)
-
-    private func resend(_ ordinal: Int, _ tail: ManifestChunks, _ opened: inout OpenInput?) async throws(HoldfastError)
-    {
-        let chunk = ledger[ordinal]
-        switch chunk.place {
-        case .manifest(let part):
-            try await sendOne(ordinal, chunk.id, part.map { tail.parts[$0].bytes } ?? tail.root.bytes)
-        case .file(let index, let offset, let bytes):
-            if opened?.index != index { opened = (index, input.reader(of: index)) }
-            let buffer = try await buffers.take(bytes)
-            try await opened?.reader.read(bytes, at: offset, into: buffer)
-            guard await HashLanes.shared.digest(of: buffer.bytes) == chunk.id else { throw input.changed(at: index) }
-            try await rate?.wait(for: bytes)
-            try await sendOne(ordinal, chunk.id, buffer.bytes)
-            buffers.give(buffer)
-        }
-    }
+    /// A chunk to send again. If it was read from a file, it is not checked yet.
+    private typealias Lost = (ordinal: Int, bytes: ByteBuffer, file: (index: Int, buffer: ChunkBuffer)?)
 }

@@ -164,7 +164,8 @@ extension Pusher {
                 buffers.give(buffer)  // Keeps (2).
             }
             // Repeated bytes count too: they are done only when their first chunk has left the batch.
-            if hashed.buffer != nil { batchBytes += Int(hashed.chunk.bytes) }
+            // The pool's cost counts, or the reader could wait for the buffers of a batch that never closes.
+            batchBytes += hashed.buffer?.cost ?? 0
             // A batch costs two round trips, so it takes all that was hashed during the last one.
             if batchBytes >= ModelLimits.batchBytesMax && queue.isEmpty || batch.count >= ModelLimits.batchChunksMax {
                 try await announce(batch, into: next)
@@ -205,22 +206,28 @@ extension Pusher {
     private func send(_ queue: ChunkQueue<Unsent>) async throws(HoldfastError) -> Outcome {
         let window = TransferWindow(chunks: ModelLimits.pushChunks)
         try await window.run(next: { try await queue.next() }, bytes: { $0.buffer.bytes.readableBytes }) { item in
-            let count = item.buffer.bytes.readableBytes
             do throws(HoldfastError) {
-                try await rate?.wait(for: count)
-                let begun = NIODeadline.now()
-                try await sendOne(item.ordinal, item.id, item.buffer.bytes)
-                window.moved(count, since: begun)
+                try await send(item.ordinal, item.id, item.buffer.bytes, through: window)
             } catch {
                 // The first that fails ends all: it keeps its buffer, and the stages before would wait for that in vain.
                 queue.finish()
                 throw error
             }
-            // As many chunks wait for their batch as are under way.
-            buffers.setGrowth(2 * window.growth)
             buffers.give(item.buffer)
         }
         return .done
+    }
+
+    /// Sends a chunk that has its room in `window`.
+    func send(_ ordinal: Int, _ id: ChunkID, _ bytes: ByteBuffer, through window: TransferWindow)
+        async throws(HoldfastError)
+    {
+        try await rate?.wait(for: bytes.readableBytes)
+        let begun = NIODeadline.now()
+        try await sendOne(ordinal, id, bytes)
+        window.moved(bytes.readableBytes, since: begun)
+        // As many chunks wait for their batch as are under way.
+        buffers.setGrowth(2 * window.growth)
     }
 
     /// Sends one chunk. `notFound` means that another node takes the bytes now: it is asked whether it has this one.
