@@ -221,7 +221,8 @@ package final class ChunkKeeper: Sendable {
     private func write(
         _ id: ChunkID, _ bytes: ByteBuffer, isVerified: Bool, direct: DirectWriter? = nil
     ) throws(HoldfastError) -> Bool {
-        try writing(id) { () throws(HoldfastError) in
+        TransferThreads.giveWay()
+        return try writing(id) { () throws(HoldfastError) in
             let isHere = try Self.asking { () throws(ChunkError) in try store.contains(id) }
             if !isHere, let refusal = roomRefusal(bytes.readableBytes) {
                 counters.count { $0.refusedFull += 1 }

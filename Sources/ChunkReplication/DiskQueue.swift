@@ -41,16 +41,17 @@ final class DiskQueue: Sendable {
         state.withLock { $0.writes += 1 }
         places.wait()
         let begun = NIODeadline.now()
-        defer {
-            let seconds = Double((.now() - begun).nanoseconds) / 1e9 * Double(ChunkLimits.chunkBytesMax) / Double(bytes)
-            let freed = state.withLock { state in
-                let before = state.depth.count
-                state.writes -= 1
-                state.depth.wrote(in: seconds, others: state.writes)
-                return 1 + state.depth.count - before
-            }
-            for _ in 0..<freed { places.signal() }
+        let result = Result(catching: write)
+        let seconds = Double((.now() - begun).nanoseconds) / 1e9 * Double(ChunkLimits.chunkBytesMax) / Double(bytes)
+        // A write that fails at once would count as the quickest, and all later ones as delayed.
+        let isWritten = if case .success = result { true } else { false }
+        let freed = state.withLock { state in
+            let before = state.depth.count
+            state.writes -= 1
+            if isWritten { state.depth.wrote(in: seconds, others: state.writes) }
+            return 1 + state.depth.count - before
         }
-        return try write()
+        for _ in 0..<freed { places.signal() }
+        return try result.get()
     }
 }

@@ -91,6 +91,7 @@ package final class HashLanes: Sendable {
     }
 
     private func work() {
+        TransferThreads.giveWay()
         var jobs: [Job] = []
         while true {
             let finished = jobs.filter { $0.rest.readableBytes == 0 }.map { ($0.hash, $0.done) }

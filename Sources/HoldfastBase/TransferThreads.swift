@@ -14,6 +14,20 @@ package enum TransferThreads {
     private static let filesEachMin = 32
     private static let variable = "HOLDFAST_TRANSFER_THREADS"
     private static let largestSetting = Mutex<Int?>(nil)
+    private static let givesWay = Atomic(false)
+    /// On a busy core, such a thread gets a third of the time of one that handles puts.
+    private static let niceness: Int32 = 5
+
+    /// Turns `giveWay` on, in a process that only serves. A program that embeds a node keeps its priorities.
+    package static func preferPuts() { givesWay.store(true, ordering: .relaxed) }
+
+    /// Lowers the priority of the calling thread, which carries chunks. On Linux, each thread has its own.
+    package static func giveWay() {
+        guard givesWay.load(ordering: .relaxed) else { return }
+        let process = __priority_which_t(PRIO_PROCESS.rawValue)
+        // Where the system refuses, puts only wait a little longer.
+        _ = setpriority(process, 0, getpriority(process, id_t(getpid())) + niceness)
+    }
 
     /// How many files the process may open.
     package static var filesMax: Int { sysconf(Int32(_SC_OPEN_MAX)) }

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import CHoldfast
+internal import Holdfast
 
 /// The root of the command line: `holdfast VERB …`.
 struct HoldfastCommand: AsyncParsableCommand {
@@ -31,6 +32,7 @@ struct HoldfastCommand: AsyncParsableCommand {
             var command = try parseAsRoot(arguments)
             // Every chunk of a push or a pull has a buffer of its own, and the kernel would clear new pages for each.
             if !(command is ServeCommand) { chf_keep_freed_memory(16 << 20, 64 << 20) }
+            if command is ServeCommand { TransferThreads.preferPuts() }
             // Otherwise each thread's heap keeps such buffers, and the memory grows with the length of a transfer.
             let transfer = (command as? ModelPush)?.global ?? (command as? ModelPull)?.global
             if transfer != nil { chf_share_heaps() }

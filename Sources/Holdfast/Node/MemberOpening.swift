@@ -41,6 +41,7 @@ struct MemberOpening: Sendable {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: (isLocal ? 1 : 2) * (1 + budget.threads))
         func several() -> [any EventLoop] { (0..<budget.threads).map { _ in group.next() } }
         let loops = ClientLoops(request: group.next(), bulk: several(), clients: isLocal ? nil : group.next())
+        for loop in loops.bulk.all { loop.execute { TransferThreads.giveWay() } }
         let inbox = Inbox(loop: loops.request)
         var settings = TransportSettings(logger: logger)
         if !isLocal {
