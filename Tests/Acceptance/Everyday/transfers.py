@@ -75,6 +75,17 @@ def test_a_push_outlives_a_node_that_freezes(world):
     expect(site.pull("m") == files, "the pull gave other bytes")
 
 
+def test_a_resume_with_other_files_names_the_remedy(world):
+    site, files = world.site(), folder(world, {"a": world.random.randbytes(24 << 20)})
+    push = site.begin("model", "push", "m", files, "--rate-limit", "1MB")
+    until("a chunk had arrived", lambda: any(site.nodes[0].directory.glob("chunks/??/*")))
+    push.process.kill()
+    push.end(None)
+    (upload,) = site.json("model", "uploads", "list")["uploads"]
+    (files / "a").write_bytes(world.random.randbytes(24 << 20))
+    site("model", "push", "m", files, "--upload", upload["upload"], status="failure", says="without the upload's ID")
+
+
 def test_a_pull_needs_few_open_files(world):
     site, target = world.site(), world.path("target")
     files = {f"{number}.txt": b"%d" % number for number in range(300)}
@@ -96,7 +107,12 @@ def test_a_slow_link_drains_a_window_that_compressed_chunks_have_grown(world):
 
 
 @pytest.mark.long
-def test_a_crowd_with_one_token_pushes_and_pulls_without_an_election(world):
+@pytest.mark.parametrize("machines", ["one", "many"])
+def test_a_crowd_with_one_token_pushes_and_pulls_without_an_election(world, machines):
+    """Clients on many machines cannot take turns, and leave the nodes their processors."""
+    def machine(number):
+        return ["unshare", f"--map-user={1000 + number}", "chrt", "--idle", "0"] if machines == "many" else []
+
     site, count = world.site(3), 256
     token, term = new_token(site, "crowd", "publisher"), site.status()["term"]
     sources, targets = ([world.path(name) for _ in range(count)] for name in ("source", "target"))
@@ -109,7 +125,8 @@ def test_a_crowd_with_one_token_pushes_and_pulls_without_an_election(world):
         with open(world.path("start"), "w") as start:
             # All begin when this lock is released.
             fcntl.flock(start, fcntl.LOCK_EX)
-            crowd = [Command(world, ["flock", "-sF", start.name, world.program, "model", verb, f"m{number}", path],
+            crowd = [Command(world, ["flock", "-sF", start.name, *machine(number), world.program, "model", verb,
+                                     f"m{number}", path],
                              world.environment | {"HOLDFAST_TOKEN": token, "HOLDFAST_ENDPOINT": site.endpoints,
                                            "HOLDFAST_TIMEOUT": ""}) for number, path in enumerate(folders)]
         for client in crowd:
