@@ -87,18 +87,23 @@ int chf_lasting_inode(int descriptor, uint64_t *inode) {
     return 0;
 }
 
-int chf_has_writer(int descriptor) {
+int chf_may_hide_writes(int descriptor) {
+    struct stat file;
     struct statfs system;
-    if (fstatfs(descriptor, &system) != 0) return 0;
+    if (fstat(descriptor, &file) != 0 || fstatfs(descriptor, &system) != 0) return 1;
     switch ((uint32_t)system.f_type) {
-    // NFS, CIFS and SMB2 also refuse a lease that their server has not granted.
+    // NFS, CIFS and SMB2 write changed pages back before they tell a file's times.
     case 0x6969: case 0xFF534D42: case 0xFE534D42: return 0;
+    // On overlayfs, a mapping holds only the file underneath, so it does not prevent a lease.
+    case 0x794c7630: break;
+    default:
+        // Only a file without writers gets a lease. One that comes meanwhile sends a signal, and SIGURG is ignored.
+        if (fcntl(descriptor, F_SETSIG, SIGURG) != 0) break;
+        if (fcntl(descriptor, F_SETLEASE, F_RDLCK) == 0) return fcntl(descriptor, F_SETLEASE, F_UNLCK) != 0;
+        if (errno == EAGAIN) return 1;
     }
-    // A writer that comes during the lease sends a signal. The usual one would end the process, and this one is ignored.
-    if (fcntl(descriptor, F_SETSIG, SIGURG) != 0) return 0;
-    if (fcntl(descriptor, F_SETLEASE, F_RDLCK) != 0) return errno == EAGAIN;
-    (void)fcntl(descriptor, F_SETLEASE, F_UNLCK);
-    return 0;
+    // Once a page is written back, the next write to it changes the times. A small file is quicker to read again.
+    return file.st_size < 1 << 20 || (fdatasync(descriptor) != 0 && errno != EINVAL && errno != EROFS);
 }
 
 int chf_peer_is_owner(int socket) {

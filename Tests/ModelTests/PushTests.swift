@@ -337,28 +337,6 @@ import Testing
         #expect(plane.state.withLock { $0.published.isEmpty })
     }
 
-    @Test(arguments: [true, false])
-    func `a file that a program has mapped is pushed only if it stays the same`(changes: Bool) async throws {
-        let scratch = try ScratchDirectory()
-        let descriptor = open(try scratch.write("weights.bin", [1, 2, 3]), O_RDWR)
-        let mapping = try #require(mmap(nil, 3, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0))
-        close(descriptor)
-        defer { munmap(mapping, 3) }
-        // Only the first write to a page changes the file's times.
-        mapping.storeBytes(of: 4, as: UInt8.self)
-        let address = Int(bitPattern: mapping)
-        let plane = MemoryPlane(beforeSend: { (_, _) in
-            if changes { UnsafeMutableRawPointer(bitPattern: address)?.storeBytes(of: 5, as: UInt8.self) }
-        })
-        if changes {
-            let error = await failure { () throws(HoldfastError) in try await push(scratch.path, plane) }
-            #expect(error?.code == .preconditionFailed)
-        } else {
-            _ = try await push(scratch.path, plane)
-        }
-        #expect(plane.state.withLock { $0.published.count } == (changes ? 0 : 1))
-    }
-
     @Test func `a link to a file is pushed as that file, under the name of the link`() async throws {
         let plane = MemoryPlane()
         let scratch = try ScratchDirectory()

@@ -58,9 +58,9 @@ void chf_certificate_text(const uint8_t *der, size_t count, uint8_t *text);
 
 // fallocate(2) with mode 0: 0, or the error number.
 int chf_fallocate(int descriptor, off_t offset, off_t length);
-// 1 if some process has this file open or mapped for writing. 0 if none has, or the system does not tell: that is so on
-// network file systems, and for another user's file. The descriptor must be open only for reading.
-int chf_has_writer(int descriptor);
+// 1 if a program may write to this file through a mapping without changing its times, and else 0. To rule that out, it
+// may sync the file. The descriptor must be open only for reading.
+int chf_may_hide_writes(int descriptor);
 // sync_file_range(2) that starts write-out without waiting: 0, or the error number.
 int chf_start_writeout(int descriptor, off_t offset, off_t length);
 // renameat2(2) with RENAME_NOREPLACE: 0, or the error number. Without that flag it looks first and then renames.

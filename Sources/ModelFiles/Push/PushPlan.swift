@@ -27,7 +27,7 @@ package struct PushPlan: Sendable {
     /// It has the same files, in the same order.
     private let listing: FolderListing
     private let hubNotes: HubNotes
-    /// The places of the files that a program had open for writing. A write through a mapping may change no time.
+    /// The places of the files that a program may write through a mapping, which need not change their times.
     private var writable: Set<Int> = []
 
     private var root: DirectoryHandle { listing.root }
@@ -134,7 +134,7 @@ package struct PushPlan: Sendable {
         }
         let layout = try FileLayout(path: entry.path, bytes: bytes, from: opened.read(count:at:))
         if let warning = layout.warning { warnings.append(warning) }
-        if chf_has_writer(opened.descriptor) == 1 { writable.insert(files.count) }
+        if chf_may_hide_writes(opened.descriptor) == 1 { writable.insert(files.count) }
         files.append(File(path: entry.path, identity: entry.identity, layout: layout))
         totalBytes += bytes
         return nil

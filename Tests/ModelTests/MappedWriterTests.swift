@@ -1,0 +1,48 @@
+import Glibc
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import HoldfastBase
+@testable import ModelFiles
+
+/// Only the first write to a mapped page changes a file's times.
+@Suite struct MappedWriterTests {
+    private func push(_ scratch: ScratchDirectory, _ folder: String, bytes: Int, changes: Bool) async throws {
+        let path = try scratch.write("\(folder)/weights.bin", [UInt8](repeating: 1, count: bytes))
+        let descriptor = open(path, O_RDWR | O_CLOEXEC)
+        let mapping = try #require(mmap(nil, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0))
+        close(descriptor)
+        defer { munmap(mapping, bytes) }
+        mapping.storeBytes(of: 2, as: UInt8.self)
+        let longAgo = timespec(tv_sec: 1, tv_nsec: 0)
+        try #require(utimensat(AT_FDCWD, path, [longAgo, longAgo], 0) == 0)
+        let address = Int(bitPattern: mapping)
+        let plane = MemoryPlane(beforeSend: { (_, _) in
+            if changes { UnsafeMutableRawPointer(bitPattern: address)?.storeBytes(of: 3, as: UInt8.self) }
+        })
+        do throws(HoldfastError) {
+            _ = try await Pusher.push(scratch(folder), as: "m", plane: plane)
+        } catch {
+            #expect(changes && error.code == .preconditionFailed, "\(error)")
+        }
+        #expect(plane.state.withLock { $0.published.count } == (changes ? 0 : 1))
+    }
+
+    @Test(arguments: [true, false])
+    func `a mapped file is pushed only if it stays the same`(changes: Bool) async throws {
+        try await push(try ScratchDirectory(), "model", bytes: 3, changes: changes)
+    }
+
+    @Test(
+        .enabled(if: ScratchDirectory.canMount, "only root may mount the file system that this needs"),
+        arguments: [3, 2 << 20], [true, false])
+    func `that also holds on the overlay of a container`(bytes: Int, changes: Bool) async throws {
+        let scratch = try ScratchDirectory()
+        for name in ["lower", "upper", "work", "merged"] { try #require(mkdir(scratch(name), 0o700) == 0) }
+        let options = "lowerdir=\(scratch("lower")),upperdir=\(scratch("upper")),workdir=\(scratch("work"))"
+        try #require(mount("overlay", scratch("merged"), "overlay", 0, options) == 0)
+        defer { umount2(scratch("merged"), Int32(MNT_DETACH)) }
+        try await push(scratch, "merged", bytes: bytes, changes: changes)
+    }
+}
