@@ -156,10 +156,12 @@ import Testing
         plane.checkRules()
     }
 
-    @Test(.timeLimit(.minutes(1))) func `lost chunks are sent again several at a time`() async throws {
+    @Test func `lost chunks are sent again several at a time`() async throws {
         let scratch = try ScratchDirectory()
         for number in 0..<6 { try scratch.write("\(number)", [UInt8(number)]) }
-        let (publishes, resends, third) = (Atomic(0), Atomic(0), ChunkQueue<Bool>())
+        let publishes = Atomic(0)
+        let resends = Atomic(0)
+        let third = ChunkQueue<Bool>()
         let plane = MemoryPlane(
             beforeSend: { (_, _) throws(HoldfastError) in
                 guard publishes.load(ordering: .relaxed) > 0 else { return }

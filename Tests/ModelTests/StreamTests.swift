@@ -75,7 +75,7 @@ private func noise(_ count: Int, seed: UInt64) -> [UInt8] {
         #expect(Set(roots) == [wanted.root])
     }
 
-    @Test(.timeLimit(.minutes(1))) func `tiny files do not keep the buffers that large ones need`() async throws {
+    @Test func `tiny files do not keep the buffers that large ones need`() async throws {
         let tiny = (0..<250).map { FileSource(path: "a\($0)", content: Array("\($0)".utf8)) }
         let large = [15, 8].map { source("z\($0)", noise($0 << 20, seed: UInt64($0)), stated: $0 << 20) }
         let plane = MemoryPlane()

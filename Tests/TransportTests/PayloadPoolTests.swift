@@ -12,7 +12,7 @@ import Testing
             #expect(buffer.readableBytes == 0)
             buffer.writeRepeatingByte(value, count: 3 << 20)
             pool.keep(buffer)
-            if value % 2 == 0 { slices.append(buffer.getSlice(at: 100, length: 1)) }
+            if value % 2 == 0 { slices.append(buffer.getSlice(at: buffer.readerIndex + 100, length: 1)) }
         }
         #expect(slices.map { $0?.readableBytesView.first } == [0, 2, 4])
     }
