@@ -94,6 +94,8 @@ int chf_may_hide_writes(int descriptor) {
     switch ((uint32_t)system.f_type) {
     // NFS, CIFS and SMB2 write changed pages back before they tell a file's times.
     case 0x6969: case 0xFF534D42: case 0xFE534D42: return 0;
+    // tmpfs, ramfs and hugetlbfs write nothing back, so a page that is mapped once stays writable without a trace.
+    case 0x01021994: case 0x858458F6: case 0x958458F6: return 1;
     // On overlayfs, a mapping holds only the file underneath, so it does not prevent a lease.
     case 0x794c7630: break;
     default:

@@ -45,4 +45,25 @@ import Testing
         defer { umount2(scratch("merged"), Int32(MNT_DETACH)) }
         try await push(scratch, "merged", bytes: bytes, changes: changes)
     }
+
+    @Test(.enabled(if: ScratchDirectory.canMount, "only root may mount the file system that this needs"))
+    func `a file in memory is refused if a writer maps it only during the push`() async throws {
+        let scratch = try ScratchDirectory()
+        try #require(mkdir(scratch("memory"), 0o700) == 0)
+        try #require(mount("tmpfs", scratch("memory"), "tmpfs", 0, "") == 0)
+        defer { umount2(scratch("memory"), Int32(MNT_DETACH)) }
+        let path = try scratch.write("memory/weights.bin", [UInt8](repeating: 1, count: 2 << 20))
+        let plane = MemoryPlane(beforeSend: { (_, _) in
+            let descriptor = open(path, O_RDWR | O_CLOEXEC)
+            defer { close(descriptor) }
+            guard let page = mmap(nil, 1, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0) else { return }
+            // The read maps the page, so the write causes no fault that could change the file's times.
+            if page.load(as: UInt8.self) == 1 { page.storeBytes(of: 2, as: UInt8.self) }
+            munmap(page, 1)
+        })
+        let error = await #expect(throws: HoldfastError.self) {
+            try await Pusher.push(scratch("memory"), as: "m", plane: plane)
+        }
+        #expect(error?.code == .preconditionFailed && plane.state.withLock { $0.published.isEmpty })
+    }
 }
