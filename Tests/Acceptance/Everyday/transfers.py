@@ -1,5 +1,6 @@
 """Transfers within a site: deltas between the members, several threads, and crowds."""
 
+import contextlib
 import fcntl
 import os
 import signal
@@ -62,6 +63,17 @@ def test_a_wrong_number_of_threads_is_refused(world):
     site = world.site()
     for value in ("0", "65", "many", "2.5"):
         site("model", "list", status="failure", says="from 1 to 64", HOLDFAST_TRANSFER_THREADS=value)
+
+
+def test_chunk_threads_give_way_to_puts(world):
+    site = world.site()
+    site("model", "push", "m", folder(world, {"a": world.random.randbytes(8 << 20)}))
+    process = site.nodes[0].process.pid
+    lowered = Counter()
+    for thread in os.listdir(f"/proc/{process}/task"):
+        with contextlib.suppress(ProcessLookupError):  # The thread has ended.
+            lowered[os.getpriority(os.PRIO_PROCESS, int(thread)) - os.getpriority(os.PRIO_PROCESS, process)] += 1
+    expect(lowered[5] >= 2 and lowered[0] >= 4, f"the numbers of threads by their added niceness are {lowered}")
 
 
 def test_a_push_outlives_a_node_that_freezes(world):

@@ -12,6 +12,14 @@ import Testing
         #expect(wanted.contains(depth.count))
     }
 
+    @Test func `a failed write gives its place to the next one`() {
+        let queue = DiskQueue(most: 32)
+        for _ in 0..<3 {
+            #expect(throws: CancellationError.self) { try queue.inTurn(4 << 20) { throw CancellationError() } }
+        }
+        #expect(queue.inTurn(4 << 20) { 7 } == 7)
+    }
+
     @Test func `lone writes earn no depth`() {
         var depth = DiskQueue.Depth(most: 32)
         for _ in 0..<100 { depth.wrote(in: 0.001, others: 0) }
