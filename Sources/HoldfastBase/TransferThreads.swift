@@ -8,9 +8,10 @@ package enum TransferThreads {
     package static let allowed = 1...64
     /// Without the setting, a process takes no more, however many cores it has.
     private static let defaultMax = 16
-    /// Nor more than one for so many files that it may open. A thread takes three, and a process may have many clients.
+    /// The limit on open files, divided by this number, also bounds the threads. Each thread keeps three files open, and
+    /// a process may have many clients.
     private static let filesEach = 256
-    /// The same with the setting.
+    /// The same divisor if the setting is given.
     private static let filesEachMin = 32
     private static let variable = "HOLDFAST_TRANSFER_THREADS"
     private static let largestSetting = Mutex<Int?>(nil)

@@ -84,6 +84,6 @@ extension Pusher {
         return lost.count
     }
 
-    /// A chunk to send again. If it was read from a file, it is not checked yet.
+    /// A chunk to send again. `file` is set if its bytes were read anew, and must be hashed before they are sent.
     private typealias Lost = (ordinal: Int, bytes: ByteBuffer, file: (index: Int, buffer: ChunkBuffer)?)
 }

@@ -23,8 +23,8 @@ package final class PayloadPool: Sendable {
 
     private let state = Mutex(State())
 
-    /// An empty buffer with room for `count` bytes. In a large one, the byte after the first `head` bytes begins a huge
-    /// page, so a disk can take a chunk from there without a copy.
+    /// An empty buffer with room for `count` bytes. A large buffer is aligned to a huge page after its first `head`
+    /// bytes. So a chunk that follows a frame's head can be written directly, without a copy.
     package func take(_ count: Int, head: UInt16 = 0) -> ByteBuffer {
         guard Self.sizes.contains(count) else { return ByteBufferAllocator().buffer(capacity: count) }
         var free = state.withLock { state -> ByteBuffer? in
@@ -38,7 +38,7 @@ package final class PayloadPool: Sendable {
         var buffer = free.take() ?? ByteBufferAllocator().buffer(capacity: headMax + page + Self.sizes.upperBound)
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { room in
             let start = headMax + page - (Int(bitPattern: room.baseAddress) + headMax) % page
-            // Only advice: small pages work too. A huge page that is half used would take memory that nobody counts.
+            // Small pages work too. Only full huge pages are requested, because a partly used one wastes memory.
             _ = madvise(room.baseAddress?.advanced(by: start), (count - Int(head)) / page * page, MADV_HUGEPAGE)
             return start - Int(head)
         }
