@@ -87,10 +87,28 @@ int chf_lasting_inode(int descriptor, uint64_t *inode) {
     return 0;
 }
 
+// Whether a file's time lies less than `seconds` back. A server's clock may be a little ahead.
+static int is_within(double seconds, struct timespec changed, struct timespec now) {
+    double age = difftime(now.tv_sec, changed.tv_sec) + (now.tv_nsec - changed.tv_nsec) / 1e9;
+    return age > -3 && age < seconds;
+}
+
+// Whether a write at `now` may give a file the same time again. FAT counts in steps of two seconds, and the kernel's
+// clock in steps of up to 10 ms.
+static int is_fresh(struct timespec changed, struct timespec now) {
+    return is_within(changed.tv_nsec == 0 ? 3 : 0.02, changed, now);
+}
+
 int chf_may_hide_writes(int descriptor) {
+    struct timespec now;
+    return clock_gettime(CLOCK_REALTIME, &now) != 0 || chf_may_hide_writes_at(descriptor, now);
+}
+
+int chf_may_hide_writes_at(int descriptor, struct timespec now) {
     struct stat file;
     struct statfs system;
     if (fstat(descriptor, &file) != 0 || fstatfs(descriptor, &system) != 0) return 1;
+    if (is_fresh(file.st_ctim, now) || is_fresh(file.st_mtim, now)) return 1;
     switch ((uint32_t)system.f_type) {
     // NFS, CIFS and SMB2 write changed pages back before they tell a file's times.
     case 0x6969: case 0xFF534D42: case 0xFE534D42: return 0;
@@ -104,6 +122,8 @@ int chf_may_hide_writes(int descriptor) {
         if (fcntl(descriptor, F_SETLEASE, F_RDLCK) == 0) return fcntl(descriptor, F_SETLEASE, F_UNLCK) != 0;
         if (errno == EAGAIN) return 1;
     }
+    // One write(2) of up to 2 GiB changes the times only when it begins. It may still be running.
+    if (is_within(600, file.st_ctim, now)) return 1;
     // Once a page is written back, the next write to it changes the times. A small file is quicker to read again.
     return file.st_size < 1 << 20 || (fdatasync(descriptor) != 0 && errno != EINVAL && errno != EROFS);
 }

@@ -1,3 +1,4 @@
+import CHoldfast
 import Glibc
 import Synchronization
 import TestSupport
@@ -29,6 +30,43 @@ import Testing
         #expect(plane.state.withLock { $0.published.count } == (changes ? 0 : 1))
     }
 
+    /// Whether a file's times would not be trusted when `seconds` have passed since its last change.
+    private func isDoubted(_ path: String, after seconds: Int) throws -> Bool {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        defer { close(descriptor) }
+        var status = stat()
+        try #require(fstat(descriptor, &status) == 0)
+        status.st_ctim.tv_sec += seconds
+        return chf_may_hide_writes_at(descriptor, status.st_ctim) == 1
+    }
+
+    private func mountOverlay(in scratch: ScratchDirectory) throws {
+        for name in ["lower", "upper", "work", "merged"] { try #require(mkdir(scratch(name), 0o700) == 0) }
+        let options = "lowerdir=\(scratch("lower")),upperdir=\(scratch("upper")),workdir=\(scratch("work"))"
+        try #require(mount("overlay", scratch("merged"), "overlay", 0, options) == 0)
+    }
+
+    @Test func `a time is trusted only once the file system's clock has moved on`() throws {
+        let scratch = try ScratchDirectory()
+        let path = try scratch.write("weights.bin", [UInt8](repeating: 1, count: 2 << 20))
+        #expect(try isDoubted(path, after: 0))
+        let isTrustedLater = try !isDoubted(path, after: 700)
+        // As on a file system that keeps whole seconds.
+        let whole = timespec(tv_sec: time(nil) + 699, tv_nsec: 0)
+        try #require(utimensat(AT_FDCWD, path, [whole, whole], 0) == 0)
+        #expect(try isDoubted(path, after: 700) && isDoubted(path, after: 800) != isTrustedLater)
+    }
+
+    @Test(.enabled(if: ScratchDirectory.canMount, "only root may mount the file system that this needs"))
+    func `where writers cannot be seen, a file is doubted for as long as one write may take`() throws {
+        let scratch = try ScratchDirectory()
+        try mountOverlay(in: scratch)
+        defer { umount2(scratch("merged"), Int32(MNT_DETACH)) }
+        let path = try scratch.write("merged/weights.bin", [UInt8](repeating: 1, count: 2 << 20))
+        #expect(try isDoubted(path, after: 10) && isDoubted(path, after: 599))
+        #expect(try !isDoubted(path, after: 600))
+    }
+
     @Test(arguments: [true, false])
     func `a mapped file is pushed only if it stays the same`(changes: Bool) async throws {
         try await push(try ScratchDirectory(), "model", bytes: 3, changes: changes)
@@ -39,9 +77,7 @@ import Testing
         arguments: [3, 2 << 20], [true, false])
     func `that also holds on the overlay of a container`(bytes: Int, changes: Bool) async throws {
         let scratch = try ScratchDirectory()
-        for name in ["lower", "upper", "work", "merged"] { try #require(mkdir(scratch(name), 0o700) == 0) }
-        let options = "lowerdir=\(scratch("lower")),upperdir=\(scratch("upper")),workdir=\(scratch("work"))"
-        try #require(mount("overlay", scratch("merged"), "overlay", 0, options) == 0)
+        try mountOverlay(in: scratch)
         defer { umount2(scratch("merged"), Int32(MNT_DETACH)) }
         try await push(scratch, "merged", bytes: bytes, changes: changes)
     }

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
+#include <time.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -58,9 +59,12 @@ void chf_certificate_text(const uint8_t *der, size_t count, uint8_t *text);
 
 // fallocate(2) with mode 0: 0, or the error number.
 int chf_fallocate(int descriptor, off_t offset, off_t length);
-// 1 if a program may write to this file through a mapping without changing its times, and else 0. To rule that out, it
-// may sync the file. The descriptor must be open only for reading.
+// 1 if a program may write to this file without changing its times, and else 0: through a mapping, in a call that has
+// already begun, or because the times are too coarse. To rule that out, it may sync the file. The descriptor must be open
+// only for reading.
 int chf_may_hide_writes(int descriptor);
+// The same, as if the real-time clock showed `now`.
+int chf_may_hide_writes_at(int descriptor, struct timespec now);
 // sync_file_range(2) that starts write-out without waiting: 0, or the error number.
 int chf_start_writeout(int descriptor, off_t offset, off_t length);
 // renameat2(2) with RENAME_NOREPLACE: 0, or the error number. Without that flag it looks first and then renames.

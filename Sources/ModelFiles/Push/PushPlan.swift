@@ -27,7 +27,7 @@ package struct PushPlan: Sendable {
     /// It has the same files, in the same order.
     private let listing: FolderListing
     private let hubNotes: HubNotes
-    /// The indexes of the files that are hashed twice, because a write through `mmap` may not change their times.
+    /// The indexes of the files that are hashed twice, because a write may not change their times.
     private var writable: Set<Int> = []
 
     private var root: DirectoryHandle { listing.root }
