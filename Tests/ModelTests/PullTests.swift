@@ -179,6 +179,31 @@ import Testing
         #expect(!target.exists("two/w.bin"))
     }
 
+    @Test(arguments: ["cut", "overwritten", "touched"])
+    func `a temporary file that another program has changed gets its name only if it is right`(how: String) async throws
+    {
+        let (plane, target) = (MemoryPlane(), try ScratchDirectory())
+        let files = [("w.bin", [UInt8](repeating: 1, count: 1_000))]
+        let model = try await published(files, plane)
+        let (staging, isDone) = (target(ModelPath.stagingName), Atomic(false))
+        let result = await Result.of { () async throws(HoldfastError) in
+            try await Puller.pull(model, from: plane, into: target.path) { step in
+                guard step.phase == .moving, step.doneBytes == 1_000, !isDone.exchange(true, ordering: .relaxed),
+                    let name = try? FileManager.default.contentsOfDirectory(atPath: staging).first
+                else { return }
+                let descriptor = open("\(staging)/\(name)", O_WRONLY | O_CLOEXEC | (how == "cut" ? O_TRUNC : 0))
+                defer { close(descriptor) }
+                if how == "overwritten" { #expect(write(descriptor, "x", 1) == 1) }
+                // The clock may not have moved since the pull's own write.
+                #expect(futimens(descriptor, [timespec(tv_sec: 1, tv_nsec: 0), timespec(tv_sec: 1, tv_nsec: 0)]) == 0)
+            }
+        }
+        if case .failure(let error) = result { #expect(error.code == .preconditionFailed) }
+        #expect(target.exists("w.bin") == (how == "touched"))
+        _ = try await Puller.pull(model, from: plane, into: target.path)
+        try expectFiles(files, in: target)
+    }
+
     @Test func `symbolic links in the way are refused, also with force`() async throws {
         let plane = MemoryPlane()
         let model = try await published([("d/a.bin", [1, 2, 3])], plane)

@@ -74,6 +74,44 @@ import Testing
         #expect(try found() == ["changed": 2, "removed": 3].merging([name: 9]) { $1 })
     }
 
+    @Test(arguments: ["changed", "removed"])
+    func `an edit through a mapping during the download is not lost`(name: String) async throws {
+        try await pull(["changed": 2, "removed": 2])
+        let next = try await version(["changed": 4])
+        let descriptor = open(target(name), O_RDWR | O_CLOEXEC)
+        let mapping = try #require(mmap(nil, 1, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0))
+        close(descriptor)
+        defer { munmap(mapping, 1) }
+        // Only this first write changes the file's times.
+        mapping.storeBytes(of: 2, as: UInt8.self)
+        let address = Int(bitPattern: mapping)
+        let error = await #expect(throws: HoldfastError.self) {
+            try await Puller.pull(next, from: plane, into: target.path) { step in
+                if step.phase == .placing {
+                    UnsafeMutableRawPointer(bitPattern: address)?.storeBytes(of: 9, as: UInt8.self)
+                }
+            }
+        }
+        #expect(error?.code == .preconditionFailed)
+        #expect(try found() == ["changed": 2, "removed": 2].merging([name: 9]) { $1 })
+    }
+
+    @Test func `an edit that sets the old time again is not lost`() async throws {
+        try await pull(["changed": 2])
+        let (next, path) = (try await version(["changed": 4]), target("changed"))
+        let longAgo = timespec(tv_sec: 1, tv_nsec: 1)
+        try #require(utimensat(AT_FDCWD, path, [longAgo, longAgo], 0) == 0)
+        let error = await #expect(throws: HoldfastError.self) {
+            try await Puller.pull(next, from: plane, into: target.path) { step in
+                guard step.phase == .placing else { return }
+                let descriptor = open(path, O_WRONLY | O_CLOEXEC)
+                defer { close(descriptor) }
+                #expect(write(descriptor, "\t", 1) == 1 && futimens(descriptor, [longAgo, longAgo]) == 0)
+            }
+        }
+        #expect(try error?.code == .preconditionFailed && found() == ["changed": 9])
+    }
+
     @Test func `a file becomes a directory and back, unless the user has something in it`() async throws {
         for files: [String: UInt8] in [["a": 1], ["a/b/c": 2], ["a": 3], ["a/b": 4]] {
             try await pull(files)

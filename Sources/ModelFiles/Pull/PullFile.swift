@@ -20,9 +20,11 @@ final class PullFile: Sendable {
     /// Whether an earlier pull left bytes that may be right.
     private let isResumed: Bool
     private let direct: DirectWriter?
+    private let trace: WriteTrace
 
     /// Opens the temporary file of `file`. Blocks on the disk.
-    init(_ file: Manifest.File, in place: Staging, direct: DirectWriter?) throws(HoldfastError) {
+    init(_ file: Manifest.File, in place: Staging, direct: DirectWriter?, trace: WriteTrace) throws(HoldfastError) {
+        self.trace = trace
         staging = place.directory
         name = place.name(of: file)
         // Keeps (1): with a second name, writing here would change another file.
@@ -40,6 +42,7 @@ final class PullFile: Sendable {
         guard ftruncate(self.file.descriptor, off_t(file.bytes)) == 0 else {
             throw fileError("write", self.file.path, errno)
         }
+        trace.begin(try self.file.status())
     }
 
     /// Whether an earlier pull left this chunk whole. Blocks on the disk.
@@ -60,7 +63,13 @@ final class PullFile: Sendable {
         // One write at a time: the kernel's lock on a file makes its other writers spin, which costs the hashing its cores.
         writing.withLock { _ in
             chunk.withUnsafeReadableBytes { bytes in
-                do throws(HoldfastError) { try write(bytes, at: offset) } catch { failure = error }
+                do throws(HoldfastError) {
+                    let before = try file.status()
+                    try write(bytes, at: offset)
+                    trace.wrote(before: before, after: try file.status())
+                } catch {
+                    failure = error
+                }
             }
         }
         if let failure { throw failure }

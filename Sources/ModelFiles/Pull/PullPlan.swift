@@ -1,3 +1,4 @@
+internal import CHoldfast
 internal import Glibc
 internal import HoldfastBase
 internal import NIOCore
@@ -28,10 +29,17 @@ struct PullPlan: Sendable {
     private var right: [[UInt8]: StandingFile] = [:]
     /// The large files, as they were when they were hashed.
     private var hashed: [[UInt8]: (identity: FileIdentity, digest: Digest)] = [:]
+    /// What the files held when they were hashed. Empty with force.
+    private let read = Hashes()
     /// Directories that only earlier versions needed. They go if they become empty.
     private var oldDirectories: Set<[UInt8]> = []
     /// Files with content that no pull gave them.
     private var conflicts: [(path: String, wasPulled: Bool)] = []
+
+    private final class Hashes: Sendable {
+        /// `touched` is the time of the last change, which no program can set. Nil if a write may not change it.
+        let byPath = Mutex<[[UInt8]: (digest: Digest, touched: [Int]?)]>([:])
+    }
 
     /// Compares the directory with `files`. If they are a whole version, the other files of earlier pulls will go.
     init(
@@ -70,17 +78,35 @@ struct PullPlan: Sendable {
         }
     }
 
+    /// Hashes those outgoing files again whose length and `mtime` may not show an edit during the download. Keeps (1).
+    func checkForHiddenEdits() async throws(HoldfastError) {
+        for (key, known) in read.byPath.withLock({ $0 }) {
+            let path = String(decoding: key, as: UTF8.self)
+            guard case .file(let identity)? = seen[key] else { continue }
+            let touched = try await WorkThreads.models.run { [root] () throws(HoldfastError) -> [Int]? in
+                guard try StandingFile(path, below: root) == .file(identity) else { throw changed(path) }
+                let (directory, name) = try root.parent(of: path)
+                return try directory.status(name).map(Self.touched)
+            }
+            if let touched, touched == known.touched { continue }
+            guard try await digest(of: path, identity, nil) == known.digest else { throw changed(path) }
+        }
+    }
+
+    private static func touched(_ status: stat) -> [Int] { [status.st_ctim.tv_sec, status.st_ctim.tv_nsec] }
+
+    private func changed(_ path: String) -> HoldfastError {
+        HoldfastError(
+            .preconditionFailed, "'\(root.path)/\(path)' changed during the pull, so no file was replaced. Pull again.",
+            details: ["file": "\(root.path)/\(path)"])
+    }
+
     /// Removes the old files and moves the new ones out of `staging`, where they are whole. Blocks on the disk.
     mutating func carryOut(from staging: Staging) throws(HoldfastError) {
         // Keeps (1): the download may have taken hours.
         for (key, standing) in seen {
             let path = String(decoding: key, as: UTF8.self)
-            guard try StandingFile(path, below: root) == standing else {
-                throw HoldfastError(
-                    .preconditionFailed,
-                    "'\(root.path)/\(path)' changed during the pull, so no file was replaced. Pull again.",
-                    details: ["file": "\(root.path)/\(path)"])
-            }
+            guard try StandingFile(path, below: root) == standing else { throw changed(path) }
         }
         guard try PullRecord.read(in: root) ?? PullRecord() == before else { throw Staging.disturbed(root.path) }
         let both = PullRecord(entries: before.entries.union(after.entries))
@@ -205,9 +231,11 @@ struct PullPlan: Sendable {
         -> Digest
     {
         if let known = hashed[Array(path.utf8)], known.identity == identity { return known.digest }
-        let file = try await WorkThreads.models.run { [root] () throws(HoldfastError) in
+        let (file, touched) = try await WorkThreads.models.run { [root, force] () throws(HoldfastError) in
             let (directory, name) = try root.parent(of: path)
-            return try directory.file(name, flags: O_RDONLY)
+            let file = try directory.file(name, flags: O_RDONLY)
+            let touched = Self.touched(try file.status())
+            return (file, force || chf_may_hide_writes(file.descriptor) == 1 ? nil : touched)
         }
         var hash = SHA256()
         for offset in stride(from: 0, to: identity.bytes, by: ModelLimits.chunkBytesMax) {
@@ -218,7 +246,9 @@ struct PullPlan: Sendable {
             hash = await HashLanes.shared.adding([(hash, bytes)])[0]
             meter?.add(UInt64(count))
         }
-        return hash.finish()
+        let digest = hash.finish()
+        if !force { read.byPath.withLock { $0[Array(path.utf8)] = (digest, touched) } }
+        return digest
     }
 
     private var refusal: HoldfastError? {

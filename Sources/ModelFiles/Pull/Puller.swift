@@ -96,6 +96,7 @@ package struct Puller: Sendable {
         guard let staging, !plan.isEmpty else { return plan }
         try await fetch(plan.wanted, into: staging, reusing: local)  // Keeps (2).
         meter.finish(next: .placing)
+        try await plan.checkForHiddenEdits()
         return try await WorkThreads.models.run { () throws(HoldfastError) in
             var plan = plan
             try plan.carryOut(from: staging)
@@ -119,11 +120,14 @@ package struct Puller: Sendable {
     {
         typealias Open = @Sendable () throws(HoldfastError) -> PullFile
         // A file is open only while its chunks are under way: a model may have a million files.
+        let traces = Dictionary(uniqueKeysWithValues: files.map { (Array($0.path.utf8), WriteTrace()) })
         func opener(_ file: Manifest.File) -> Open {
             let opened = Mutex<PullFile?>(nil)
+            let trace = traces[Array(file.path.utf8), default: WriteTrace()]
             return { () throws(HoldfastError) in
                 try opened.withLock { (opened) throws(HoldfastError) in
-                    let target = if let opened { opened } else { try PullFile(file, in: staging, direct: direct) }
+                    let target =
+                        if let opened { opened } else { try PullFile(file, in: staging, direct: direct, trace: trace) }
                     opened = target
                     return target
                 }
@@ -162,7 +166,18 @@ package struct Puller: Sendable {
                 return (current, chunk, offset)
             })
         try await forEach(files, window: ModelLimits.diskJobsMax) { (file) throws(HoldfastError) in
-            try await WorkThreads.models.run { () throws(HoldfastError) in try staging.sync(file) }
+            let status = try await WorkThreads.models.run { () throws(HoldfastError) in try staging.sync(file) }
+            if traces[Array(file.path.utf8)]?.explains(status) != true { try await check(file, status, in: staging) }
+        }
+    }
+
+    /// Throws unless a temporary file has the right bytes. The next pull then fetches only the wrong chunks.
+    private func check(_ file: Manifest.File, _ status: stat, in staging: Staging) async throws(HoldfastError) {
+        let disturbed = Staging.disturbed("\(staging.directory.path)/\(staging.name(of: file))")
+        guard status.st_size == file.bytes else { throw disturbed }
+        for (chunk, offset) in manifest.placedChunks(of: file) {
+            let place = LocalChunks.Place(folder: staging.directory, path: staging.name(of: file), offset: offset)
+            guard try await WorkThreads.models.run({ place.read(chunk) != nil }) else { throw disturbed }
         }
     }
 

@@ -46,8 +46,12 @@ struct Staging: Sendable {
         try Self.undisturbed(directory.path) { () throws(HoldfastError) in try directory.file(name, flags: flags) }
     }
 
-    /// Fsyncs a temporary file. Blocks on the disk.
-    func sync(_ file: Manifest.File) throws(HoldfastError) { try open(name(of: file), flags: O_RDONLY).sync() }
+    /// Fsyncs a temporary file, and returns its status. Blocks on the disk.
+    func sync(_ file: Manifest.File) throws(HoldfastError) -> stat {
+        let opened = try open(name(of: file), flags: O_RDONLY)
+        try opened.sync()
+        return try opened.status()
+    }
 
     /// Moves a temporary file to its place. Blocks on the disk.
     func move(_ name: String, to place: String, in target: DirectoryHandle, replacing: Bool) throws(HoldfastError) {
