@@ -185,7 +185,8 @@ import Testing
         let (plane, target) = (MemoryPlane(), try ScratchDirectory())
         let files = [("w.bin", [UInt8](repeating: 1, count: 1_000))]
         let model = try await published(files, plane)
-        let (staging, isDone) = (target(ModelPath.stagingName), Atomic(false))
+        let staging = target(ModelPath.stagingName)
+        let isDone = Atomic(false)
         let result = await Result.of { () async throws(HoldfastError) in
             try await Puller.pull(model, from: plane, into: target.path) { step in
                 guard step.phase == .moving, step.doneBytes == 1_000, !isDone.exchange(true, ordering: .relaxed),

@@ -99,17 +99,80 @@ import Testing
     @Test func `an edit that sets the old time again is not lost`() async throws {
         try await pull(["changed": 2])
         let (next, path) = (try await version(["changed": 4]), target("changed"))
-        let longAgo = timespec(tv_sec: 1, tv_nsec: 1)
-        try #require(utimensat(AT_FDCWD, path, [longAgo, longAgo], 0) == 0)
+        Self.spoil(path, with: 2)
         let error = await #expect(throws: HoldfastError.self) {
             try await Puller.pull(next, from: plane, into: target.path) { step in
-                guard step.phase == .placing else { return }
-                let descriptor = open(path, O_WRONLY | O_CLOEXEC)
-                defer { close(descriptor) }
-                #expect(write(descriptor, "\t", 1) == 1 && futimens(descriptor, [longAgo, longAgo]) == 0)
+                if step.phase == .placing { Self.spoil(path) }
             }
         }
         #expect(try error?.code == .preconditionFailed && found() == ["changed": 9])
+    }
+
+    @Test func `a temporary file that changes after its fsync replaces nothing`() async throws {
+        try await pull(["a": 2])
+        let (next, staging) = (try await version(["a": 1]), target(ModelPath.stagingName))
+        let error = await #expect(throws: HoldfastError.self) {
+            try await Puller.pull(next, from: plane, into: target.path) { step in
+                guard step.phase == .placing, let names = try? FileManager.default.contentsOfDirectory(atPath: staging)
+                else { return }
+                for name in names { Self.spoil("\(staging)/\(name)") }
+            }
+        }
+        #expect(try error?.code == .preconditionFailed && found() == ["a": 2])
+    }
+
+    @Test func `an edit after the second hash is not lost`() async throws {
+        try await pull(["a": 2])
+        let (root, path) = (try DirectoryHandle.create(path: target.path), target("a"))
+        Self.spoil(path, with: 2)
+        var plan = try await PullPlan(
+            [], isWhole: true, in: root, force: false, meter: TransferMeter(totalBytes: 0, progress: nil))
+        try await plan.checkForHiddenEdits()
+        var (before, now) = (stat(), stat())
+        try #require(lstat(path, &before) == 0)
+        repeat {
+            Self.spoil(path)
+            try #require(lstat(path, &now) == 0)
+        } while (now.st_ctim.tv_sec, now.st_ctim.tv_nsec) == (before.st_ctim.tv_sec, before.st_ctim.tv_nsec)
+        let staging = try Staging(in: root, for: [], tidying: true)
+        let error = #expect(throws: HoldfastError.self) { try plan.carryOut(from: staging, fetched: [:]) }
+        #expect(try error?.code == .preconditionFailed && found() == ["a": 9])
+    }
+
+    @Test(arguments: [true, false])
+    func `a hidden edit of a file that stays fails the pull`(force: Bool) async throws {
+        try await pull(["same": 1])
+        let (next, path) = (try await version(["same": 1, "new": 2]), target("same"))
+        Self.spoil(path, with: 1)
+        let error = await #expect(throws: HoldfastError.self) {
+            try await Puller.pull(next, from: plane, into: target.path, force: force) { step in
+                if step.phase == .placing { Self.spoil(path) }
+            }
+        }
+        #expect(try error?.code == .preconditionFailed && found()["same"] == 9)
+    }
+
+    @Test func `a follower does not take a linked file that has changed during the fetch`() async throws {
+        let shelf = VersionShelf(try FollowerHome(target.path, model: "m", layout: .plain))
+        _ = try await shelf.build(try await version(["same": 1]), as: "a", like: nil, from: plane, progress: nil)
+        let (next, old) = (try await version(["same": 1, "new": 2]), target("versions/a/same"))
+        let error = await #expect(throws: HoldfastError.self) {
+            _ = try await shelf.build(next, as: "b", like: "a", from: plane) { step in
+                if step.doneBytes == 2 { Self.spoil(old) }
+            }
+        }
+        #expect(error?.code == .preconditionFailed && !target.exists("versions/b"))
+        _ = try await shelf.build(next, as: "b", like: "a", from: plane, progress: nil)
+        #expect(try found().filter { $0.key.hasPrefix("versions/b/") } == ["versions/b/same": 1, "versions/b/new": 2])
+    }
+
+    /// Overwrites the first byte. It always sets the same `mtime`, far from any that a pull leaves.
+    private static func spoil(_ path: String, with byte: UInt8 = 9) {
+        #expect(chmod(path, 0o600) == 0)
+        let descriptor = open(path, O_WRONLY | O_CLOEXEC)
+        defer { close(descriptor) }
+        let longAgo = timespec(tv_sec: 1, tv_nsec: 1)
+        #expect(write(descriptor, [byte], 1) == 1 && futimens(descriptor, [longAgo, longAgo]) == 0)
     }
 
     @Test func `a file becomes a directory and back, unless the user has something in it`() async throws {

@@ -27,7 +27,7 @@ final class VersionShelf: Sendable {
     func isSound(_ id: String) async throws(HoldfastError) -> Bool {
         guard let kept = try await WorkThreads.models.run({ () throws(HoldfastError) in try self.kept(id) })
         else { return false }
-        return try await lacking(id, kept).isEmpty
+        return try await lacking(id, kept).files.isEmpty
     }
 
     /// Forgets a version that is gone.
@@ -47,18 +47,24 @@ final class VersionShelf: Sendable {
             if let folder = try home.versions().existing(id) { return (folder, false) }
             return (try self.work(id).directory("files", creating: true), true)
         }
-        let lacking = try await lacking(id, (manifest, folder))
+        let (lacking, before) = try await lacking(id, (manifest, folder))
         guard isNew || !lacking.isEmpty else { return (0, chunks.wire.bytes, try version.described(manifest)) }
         let fetched = Atomic<UInt64>(0)
         let meter = TransferMeter(totalBytes: manifest.totalBytes) {
             fetched.store($0.doneBytes - $0.presentBytes, ordering: .relaxed)
             progress?($0)
         }
-        try await fill(
+        let filled = try await fill(
             folder, of: id, with: lacking, like: base, by: Puller(chunks: chunks, manifest: manifest, meter: meter))
-        try await WorkThreads.models.run { [home] () throws(HoldfastError) in
+        try await WorkThreads.models.run { () throws(HoldfastError) in
             try folder.syncFolders(of: manifest.files.map(\.path))
-            let standing = try Self.look(at: manifest.files.map { ($0, folder, $0.path) })
+        }
+        // Keeps (1): the fetch may have taken hours, and a linked file is in use meanwhile.
+        let (changed, standing) = try await Self.damaged(
+            among: manifest.files.map { ($0, folder, $0.path) }, of: manifest,
+            known: zip(manifest.files, before).map { filled[Array($0.path.utf8)] ?? $1 })
+        if let index = changed.min() { throw Staging.disturbed("\(folder.path)/\(manifest.files[index].path)") }
+        try await WorkThreads.models.run { [home] () throws(HoldfastError) in
             if isNew {  // Keeps (1).
                 let versions = try home.versions()
                 try versions.unlink(id)
@@ -77,10 +83,11 @@ final class VersionShelf: Sendable {
         try home.own.directory("work", creating: true).directory(id, creating: true)
     }
 
-    /// Links whole files where it can, then copies chunks, and fetches the rest.
+    /// Links whole files where it can, then copies chunks, and fetches the rest. Returns, by path, what each file was when
+    /// it was known to be right.
     private func fill(
         _ folder: DirectoryHandle, of id: String, with files: [Manifest.File], like base: String?, by puller: Puller
-    ) async throws(HoldfastError) {
+    ) async throws(HoldfastError) -> [[UInt8]: StandingFile] {
         let (work, twins, local) = try await WorkThreads.models.run {
             [home] () throws(HoldfastError) -> (DirectoryHandle, [Copy], LocalChunks) in
             var local = LocalChunks(for: files, of: puller.manifest)
@@ -94,10 +101,10 @@ final class VersionShelf: Sendable {
             let twins = files.compactMap { file in equal[file.sha256].map { Copy(file, $0.folder, $0.path) } }
             return (try self.work(id), twins, local)
         }
-        let unfit = try await Self.damaged(among: twins, of: puller.manifest).indexes
-        let (rest, staging) = try await WorkThreads.models.run {
-            () throws(HoldfastError) -> ([Manifest.File], Staging) in
-            var linked: Set<[UInt8]> = []
+        let (unfit, standing) = try await Self.damaged(among: twins, of: puller.manifest)
+        let (rest, linked, staging) = try await WorkThreads.models.run {
+            () throws(HoldfastError) -> ([Manifest.File], [[UInt8]: StandingFile], Staging) in
+            var linked: [[UInt8]: StandingFile] = [:]
             for (index, twin) in twins.enumerated() where !unfit.contains(index) {
                 try work.unlink("link")
                 // Some file systems have no hard links. The chunks are copied then.
@@ -105,20 +112,21 @@ final class VersionShelf: Sendable {
                     linkat(above.descriptor, name, work.descriptor, "link", 0) == 0
                 else { continue }
                 try Self.place("link", of: work, at: twin.file.path, in: folder)
-                linked.insert(Array(twin.file.path.utf8))
+                linked[Array(twin.file.path.utf8)] = standing[index]
             }
-            let rest = files.filter { !linked.contains(Array($0.path.utf8)) }
+            let rest = files.filter { linked[Array($0.path.utf8)] == nil }
             let staging = try Staging(in: work, for: rest, tidying: true)
             try self.requireRoom(for: rest, in: staging)
-            return (rest, staging)
+            return (rest, linked, staging)
         }
         puller.meter.add(rest.reduce(puller.manifest.totalBytes) { $0 - $1.bytes }, wasPresent: true)
-        try await puller.fetch(rest, into: staging, reusing: local)
+        let fetched = try await puller.fetch(rest, into: staging, reusing: local)
         try await WorkThreads.models.run { () throws(HoldfastError) in
             for file in rest {
                 try Self.place(staging.name(of: file), of: staging.directory, at: file.path, in: folder)
             }
         }
+        return linked.merging(fetched) { $1 }
     }
 
     /// Gives a whole file its name, in the place of whatever is in the way, and makes it read-only. Keeps (2).
@@ -161,11 +169,13 @@ final class VersionShelf: Sendable {
     // MARK: Checking
 
     /// The files that a folder lacks, or has with wrong bytes. A file that has not changed since a check is not read.
-    private func lacking(_ id: String, _ kept: Kept) async throws(HoldfastError) -> [Manifest.File] {
+    private func lacking(_ id: String, _ kept: Kept) async throws(HoldfastError) -> (
+        files: [Manifest.File], standing: [StandingFile]
+    ) {
         let copies = kept.manifest.files.map { Copy($0, kept.folder, $0.path) }
         let found = try await Self.damaged(among: copies, of: kept.manifest, known: checked.withLock { $0[id] })
         if found.indexes.isEmpty { checked.withLock { $0[id] = found.standing } }
-        return found.indexes.sorted().map { kept.manifest.files[$0] }
+        return (found.indexes.sorted().map { kept.manifest.files[$0] }, found.standing)
     }
 
     private static func damaged(

@@ -1,7 +1,4 @@
-internal import CHoldfast
-internal import Glibc
 internal import HoldfastBase
-internal import NIOCore
 internal import ReplicaCore
 internal import Storage
 internal import Synchronization
@@ -29,17 +26,11 @@ struct PullPlan: Sendable {
     private var right: [[UInt8]: StandingFile] = [:]
     /// The large files, as they were when they were hashed.
     private var hashed: [[UInt8]: (identity: FileIdentity, digest: Digest)] = [:]
-    /// What the files held when they were hashed. Empty with force.
-    private let read = Hashes()
+    private let read: HashedFiles
     /// Directories that only earlier versions needed. They go if they become empty.
     private var oldDirectories: Set<[UInt8]> = []
     /// Files with content that no pull gave them.
     private var conflicts: [(path: String, wasPulled: Bool)] = []
-
-    private final class Hashes: Sendable {
-        /// `touched` is the time of the last change, which no program can set. Nil if a write may not change it.
-        let byPath = Mutex<[[UInt8]: (digest: Digest, touched: [Int]?)]>([:])
-    }
 
     /// Compares the directory with `files`. If they are a whole version, the other files of earlier pulls will go.
     init(
@@ -47,6 +38,7 @@ struct PullPlan: Sendable {
     ) async throws(HoldfastError) {
         self.root = root
         self.force = force
+        read = HashedFiles(in: root)
         let record = try await WorkThreads.models.run { () throws(HoldfastError) in try PullRecord.read(in: root) }
         guard record != nil || force else {
             let path = "\(root.path)/\(ModelPath.recordName)"
@@ -80,20 +72,15 @@ struct PullPlan: Sendable {
 
     /// Hashes those outgoing files again whose length and `mtime` may not show an edit during the download. Keeps (1).
     func checkForHiddenEdits() async throws(HoldfastError) {
-        for (key, known) in read.byPath.withLock({ $0 }) {
-            let path = String(decoding: key, as: UTF8.self)
-            guard case .file(let identity)? = seen[key] else { continue }
-            let touched = try await WorkThreads.models.run { [root] () throws(HoldfastError) -> [Int]? in
+        for path in outgoing where !force {
+            guard let known = read[path], case .file(let identity)? = seen[Array(path.utf8)] else { continue }
+            let isDoubtful = try await WorkThreads.models.run { () throws(HoldfastError) -> Bool in
                 guard try StandingFile(path, below: root) == .file(identity) else { throw changed(path) }
-                let (directory, name) = try root.parent(of: path)
-                return try directory.status(name).map(Self.touched)
+                return try read.isDoubtful(path)
             }
-            if let touched, touched == known.touched { continue }
-            guard try await digest(of: path, identity, nil) == known.digest else { throw changed(path) }
+            if isDoubtful, try await digest(of: path, identity, nil) != known.digest { throw changed(path) }
         }
     }
-
-    private static func touched(_ status: stat) -> [Int] { [status.st_ctim.tv_sec, status.st_ctim.tv_nsec] }
 
     private func changed(_ path: String) -> HoldfastError {
         HoldfastError(
@@ -101,12 +88,14 @@ struct PullPlan: Sendable {
             details: ["file": "\(root.path)/\(path)"])
     }
 
-    /// Removes the old files and moves the new ones out of `staging`, where they are whole. Blocks on the disk.
-    mutating func carryOut(from staging: Staging) throws(HoldfastError) {
+    /// Removes the old files and moves the new ones out of `staging`, where they were whole as `fetched`. Blocks on the
+    /// disk.
+    mutating func carryOut(from staging: Staging, fetched: [[UInt8]: StandingFile]) throws(HoldfastError) {
         // Keeps (1): the download may have taken hours.
         for (key, standing) in seen {
             let path = String(decoding: key, as: UTF8.self)
             guard try StandingFile(path, below: root) == standing else { throw changed(path) }
+            if !force, try read.wasTouched(path) { throw changed(path) }
         }
         guard try PullRecord.read(in: root) ?? PullRecord() == before else { throw Staging.disturbed(root.path) }
         let both = PullRecord(entries: before.entries.union(after.entries))
@@ -124,9 +113,8 @@ struct PullPlan: Sendable {
         for file in wanted {
             let (directory, name) = try root.parent(of: file.path, creating: true)
             let replacing = if case .file = seen[Array(file.path.utf8)] { true } else { false }
-            let temporary = staging.name(of: file)
-            right[Array(file.path.utf8)] = try StandingFile(temporary, below: staging.directory)
-            try staging.move(temporary, to: name, in: directory, replacing: replacing)
+            right[Array(file.path.utf8)] = fetched[Array(file.path.utf8)]
+            try staging.move(staging.name(of: file), to: name, in: directory, replacing: replacing)
         }
         try root.syncFolders(of: removed + wanted.map(\.path))  // Keeps (3) in a power failure.
         guard try PullRecord.read(in: root) == both else { throw Staging.disturbed(root.path) }
@@ -137,8 +125,14 @@ struct PullPlan: Sendable {
     func confirm(_ files: [Manifest.File]) async throws(HoldfastError) {
         let doubtful = try await WorkThreads.models.run { () throws(HoldfastError) in
             var doubtful: [Manifest.File] = []
-            for file in files where try StandingFile(file.path, below: root) != right[Array(file.path.utf8)] {
-                doubtful.append(file)
+            for file in files {
+                let key = Array(file.path.utf8)
+                let stayedDuringDownload = seen[key] == nil && !wanted.isEmpty
+                if try StandingFile(file.path, below: root) != right[key] {
+                    doubtful.append(file)
+                } else if stayedDuringDownload, try read.isDoubtful(file.path) {
+                    doubtful.append(file)
+                }
             }
             return doubtful
         }
@@ -226,29 +220,11 @@ struct PullPlan: Sendable {
         return candidates.first { $0.sha256 == digest }
     }
 
-    /// The file is read in steps, so that a cancelled pull ends.
     private func digest(of path: String, _ identity: FileIdentity, _ meter: TransferMeter?) async throws(HoldfastError)
         -> Digest
     {
         if let known = hashed[Array(path.utf8)], known.identity == identity { return known.digest }
-        let (file, touched) = try await WorkThreads.models.run { [root, force] () throws(HoldfastError) in
-            let (directory, name) = try root.parent(of: path)
-            let file = try directory.file(name, flags: O_RDONLY)
-            let touched = Self.touched(try file.status())
-            return (file, force || chf_may_hide_writes(file.descriptor) == 1 ? nil : touched)
-        }
-        var hash = SHA256()
-        for offset in stride(from: 0, to: identity.bytes, by: ModelLimits.chunkBytesMax) {
-            let count = min(ModelLimits.chunkBytesMax, Int(identity.bytes - offset))
-            let bytes = try await WorkThreads.models.run { () throws(HoldfastError) in
-                ByteBuffer(bytes: try file.read(count: count, at: offset))
-            }
-            hash = await HashLanes.shared.adding([(hash, bytes)])[0]
-            meter?.add(UInt64(count))
-        }
-        let digest = hash.finish()
-        if !force { read.byPath.withLock { $0[Array(path.utf8)] = (digest, touched) } }
-        return digest
+        return try await read.hash(path, bytes: identity.bytes, meter)
     }
 
     private var refusal: HoldfastError? {

@@ -94,12 +94,19 @@ package struct Puller: Sendable {
             return try Staging(in: root, for: plan.wanted, tidying: isWhole)
         }
         guard let staging, !plan.isEmpty else { return plan }
-        try await fetch(plan.wanted, into: staging, reusing: local)  // Keeps (2).
+        let fetched = try await fetch(plan.wanted, into: staging, reusing: local)  // Keeps (2).
         meter.finish(next: .placing)
         try await plan.checkForHiddenEdits()
+        // That and the fsyncs may have taken long. Keeps (2).
+        try await forEach(plan.wanted, window: ModelLimits.diskJobsMax) { (file) throws(HoldfastError) in
+            let standing = try await WorkThreads.models.run { () throws(HoldfastError) in
+                try StandingFile(staging.name(of: file), below: staging.directory)
+            }
+            if standing != fetched[Array(file.path.utf8)] { try await check(file, in: staging) }
+        }
         return try await WorkThreads.models.run { () throws(HoldfastError) in
             var plan = plan
-            try plan.carryOut(from: staging)
+            try plan.carryOut(from: staging, fetched: fetched)
             return plan
         }
     }
@@ -116,7 +123,9 @@ package struct Puller: Sendable {
     }
 
     /// Makes the temporary files whole and durable. It fetches only the chunks that neither they nor `local` have.
+    /// Returns, by path, what each file was when it was known to be right.
     func fetch(_ files: [Manifest.File], into staging: Staging, reusing local: LocalChunks) async throws(HoldfastError)
+        -> [[UInt8]: StandingFile]
     {
         typealias Open = @Sendable () throws(HoldfastError) -> PullFile
         // A file is open only while its chunks are under way: a model may have a million files.
@@ -165,16 +174,22 @@ package struct Puller: Sendable {
                 open = current
                 return (current, chunk, offset)
             })
+        let right = Mutex<[[UInt8]: StandingFile]>([:])
         try await forEach(files, window: ModelLimits.diskJobsMax) { (file) throws(HoldfastError) in
             let status = try await WorkThreads.models.run { () throws(HoldfastError) in try staging.sync(file) }
-            if traces[Array(file.path.utf8)]?.explains(status) != true { try await check(file, status, in: staging) }
+            if traces[Array(file.path.utf8)]?.explains(status) != true { try await check(file, in: staging) }
+            right.withLock { $0[Array(file.path.utf8)] = .file(FileIdentity(status)) }
         }
+        return right.withLock { $0 }
     }
 
     /// Throws unless a temporary file has the right bytes. The next pull then fetches only the wrong chunks.
-    private func check(_ file: Manifest.File, _ status: stat, in staging: Staging) async throws(HoldfastError) {
+    private func check(_ file: Manifest.File, in staging: Staging) async throws(HoldfastError) {
         let disturbed = Staging.disturbed("\(staging.directory.path)/\(staging.name(of: file))")
-        guard status.st_size == file.bytes else { throw disturbed }
+        let status = try await WorkThreads.models.run { () throws(HoldfastError) in
+            try staging.directory.status(staging.name(of: file))
+        }
+        guard let status, status.st_size == file.bytes else { throw disturbed }
         for (chunk, offset) in manifest.placedChunks(of: file) {
             let place = LocalChunks.Place(folder: staging.directory, path: staging.name(of: file), offset: offset)
             guard try await WorkThreads.models.run({ place.read(chunk) != nil }) else { throw disturbed }
