@@ -185,14 +185,13 @@ import Testing
         let (plane, target) = (MemoryPlane(), try ScratchDirectory())
         let files = [("w.bin", [UInt8](repeating: 1, count: 1_000))]
         let model = try await published(files, plane)
-        let staging = target(ModelPath.stagingName)
         let isDone = Atomic(false)
         let result = await Result.of { () async throws(HoldfastError) in
             try await Puller.pull(model, from: plane, into: target.path) { step in
                 guard step.phase == .moving, step.doneBytes == 1_000, !isDone.exchange(true, ordering: .relaxed),
-                    let name = try? FileManager.default.contentsOfDirectory(atPath: staging).first
+                    let name = try? partialPath("w.bin", in: target)
                 else { return }
-                let descriptor = open("\(staging)/\(name)", O_WRONLY | O_CLOEXEC | (how == "cut" ? O_TRUNC : 0))
+                let descriptor = open(target(name), O_WRONLY | O_CLOEXEC | (how == "cut" ? O_TRUNC : 0))
                 defer { close(descriptor) }
                 if how == "overwritten" { #expect(write(descriptor, "x", 1) == 1) }
                 // The clock may not have moved since the pull's own write.

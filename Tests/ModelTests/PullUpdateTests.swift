@@ -121,22 +121,28 @@ import Testing
         #expect(try error?.code == .preconditionFailed && found() == ["a": 2])
     }
 
-    @Test func `an edit after the second hash is not lost`() async throws {
+    @Test(arguments: [2, 9] as [UInt8])
+    func `a file that is touched after its second hash is refused only if its bytes differ`(byte: UInt8) async throws {
         try await pull(["a": 2])
         let (root, path) = (try DirectoryHandle.create(path: target.path), target("a"))
         Self.spoil(path, with: 2)
-        var plan = try await PullPlan(
+        let plan = try await PullPlan(
             [], isWhole: true, in: root, force: false, meter: TransferMeter(totalBytes: 0, progress: nil))
-        try await plan.checkForHiddenEdits()
+        try await plan.checkForHiddenEdits(touchedOnly: false)
         var (before, now) = (stat(), stat())
         try #require(lstat(path, &before) == 0)
         repeat {
-            Self.spoil(path)
+            Self.spoil(path, with: byte)
             try #require(lstat(path, &now) == 0)
         } while (now.st_ctim.tv_sec, now.st_ctim.tv_nsec) == (before.st_ctim.tv_sec, before.st_ctim.tv_nsec)
-        let staging = try Staging(in: root, for: [], tidying: true)
-        let error = #expect(throws: HoldfastError.self) { try plan.carryOut(from: staging, fetched: [:]) }
-        #expect(try error?.code == .preconditionFailed && found() == ["a": 9])
+        let refusal: HoldfastError?
+        do throws(HoldfastError) {
+            try await plan.checkForHiddenEdits(touchedOnly: true)
+            refusal = nil
+        } catch {
+            refusal = error
+        }
+        #expect(refusal?.code == (byte == 2 ? nil : .preconditionFailed))
     }
 
     @Test(arguments: [true, false])
@@ -198,16 +204,15 @@ import Testing
     @Test func `any version can follow a pull that stopped between two files`() async throws {
         try await pull(["a": 1, "z": 2])
         let next = try await version(["a": 3, "b": 4, "z": 5])
-        let staging = target(ModelPath.stagingName)
-        await #expect(throws: HoldfastError.self) {
-            try await Puller.pull(next, from: plane, into: target.path) { step in
-                guard step.phase == .placing else { return }
-                for name in (try? FileManager.default.contentsOfDirectory(atPath: staging)) ?? []
-                where name.hasPrefix(Staging.prefix(of: "z")) {
-                    unlink(staging + "/" + name)
-                }
-            }
+        let root = try DirectoryHandle.create(path: target.path)
+        let files = try await VerifiedChunks(plane).manifest(of: next).files
+        var plan = try await PullPlan(
+            files, isWhole: true, in: root, force: false, meter: TransferMeter(totalBytes: 3, progress: nil))
+        let staging = try Staging(in: root, for: files, tidying: true)
+        for (file, byte) in zip(files, [3, 4] as [UInt8]) {
+            try target.write("\(ModelPath.stagingName)/\(staging.name(of: file))", [byte])
         }
+        #expect(throws: HoldfastError.self) { try plan.carryOut(from: staging, fetched: [:]) }
         #expect(try found() == ["a": 3, "b": 4, "z": 2])
         try await pull(["a": 6])
         #expect(try found() == ["a": 6])

@@ -71,12 +71,15 @@ struct PullPlan: Sendable {
     }
 
     /// Hashes those outgoing files again whose length and `mtime` may not show an edit during the download. Keeps (1).
-    func checkForHiddenEdits() async throws(HoldfastError) {
+    ///
+    /// - Parameter touchedOnly: takes only those whose `ctime` has moved since their last hash. A `chmod` or a link moves
+    ///   it too, so only the bytes can tell.
+    func checkForHiddenEdits(touchedOnly: Bool) async throws(HoldfastError) {
         for path in outgoing where !force {
             guard let known = read[path], case .file(let identity)? = seen[Array(path.utf8)] else { continue }
             let isDoubtful = try await WorkThreads.models.run { () throws(HoldfastError) -> Bool in
                 guard try StandingFile(path, below: root) == .file(identity) else { throw changed(path) }
-                return try read.isDoubtful(path)
+                return try touchedOnly ? read.wasTouched(path) : read.isDoubtful(path)
             }
             if isDoubtful, try await digest(of: path, identity, nil) != known.digest { throw changed(path) }
         }
@@ -95,7 +98,6 @@ struct PullPlan: Sendable {
         for (key, standing) in seen {
             let path = String(decoding: key, as: UTF8.self)
             guard try StandingFile(path, below: root) == standing else { throw changed(path) }
-            if !force, try read.wasTouched(path) { throw changed(path) }
         }
         guard try PullRecord.read(in: root) ?? PullRecord() == before else { throw Staging.disturbed(root.path) }
         let both = PullRecord(entries: before.entries.union(after.entries))

@@ -96,8 +96,10 @@ package struct Puller: Sendable {
         guard let staging, !plan.isEmpty else { return plan }
         let fetched = try await fetch(plan.wanted, into: staging, reusing: local)  // Keeps (2).
         meter.finish(next: .placing)
-        try await plan.checkForHiddenEdits()
-        // That and the fsyncs may have taken long. Keeps (2).
+        try await plan.checkForHiddenEdits(touchedOnly: false)
+        // That and the fsyncs may have taken long.
+        try await plan.checkForHiddenEdits(touchedOnly: true)
+        // Keeps (2).
         try await forEach(plan.wanted, window: ModelLimits.diskJobsMax) { (file) throws(HoldfastError) in
             let standing = try await WorkThreads.models.run { () throws(HoldfastError) in
                 try StandingFile(staging.name(of: file), below: staging.directory)
