@@ -12,6 +12,7 @@ from harness.links import Link
 from harness.node import Node
 from harness.ports import free_ports
 from harness.processes import BACKTRACE, endings
+from harness.waits import eventually
 from harness.wire import TOKENS
 from harness.wire_client import WireClient
 
@@ -62,8 +63,18 @@ class Cluster(WireClient):
         """Waits until all nodes are ready. The options are those of `cluster status`."""
         for node in self.nodes:
             self.start(node)
+        words = ("cluster", "status", "--wait", "ready", *options)
+
+        def is_recognised() -> bool:
+            """A standby that was killed may have to apply its log before it shows the primary's signature again."""
+            try:
+                return bool(self.run(*words))
+            except Broken as broken:
+                if "Your token is for another cluster" not in str(broken):
+                    raise
+                return False
         try:
-            self.run("cluster", "status", "--wait", "ready", *options)
+            eventually("the token was for this cluster", is_recognised)
         except Broken as broken:
             raise Broken("; ".join([str(broken), *endings(self.nodes)])) from None
 
