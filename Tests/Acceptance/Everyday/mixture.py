@@ -25,6 +25,8 @@ class Mixture:
         self.world, self.random, self.numbers = world, world.random, itertools.count(1)
         self.primary, self.standby, self.place = world.site(), world.site(), world.folder()
         self.written = State({}, {})
+        # It works at both sites. A standby's first token stays with that site, also when it leads.
+        self.shared_token = self.primary.token
         # The state of each backup that a step made, by its ID.
         self.backups = {}
         # The ID of a backup, a later time, and the state at that time.
@@ -61,11 +63,13 @@ class Mixture:
         """Writes and a push go on meanwhile, and every moment of it can be restored."""
         self.back_up()
         base, old = list(self.backups)[-1], self.primary
+        own_token, old.token = old.token, self.shared_token
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             pushed = pool.submit(old.publish, f"m@v{next(self.numbers)}", files=8)
             switched = pool.submit(old, "site", "switchover")
             self.write()
             pushed.result(), switched.result()
+        old.token = own_token
         self.moments.append((base, now(), old.state))
         self.lead(self.standby)
 
