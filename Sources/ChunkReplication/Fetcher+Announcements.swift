@@ -5,7 +5,7 @@ internal import RaftCore
 internal import ReplicaCore
 internal import Synchronization
 
-// Fetches the chunks of a push that other members announce.
+// During a push, other members announce its chunks. This node then fetches them.
 extension Fetcher {
     /// These chunks of an upload are at a member.
     struct Announcement: Sendable {
@@ -121,7 +121,7 @@ extension Fetcher {
         }
     }
 
-    /// The chunks announced, and whether all of them are named here. Blocks.
+    /// Lists the chunks of an announcement. `isWhole` says whether the list is complete. Blocks.
     private func named(_ announcement: Announcement) throws(HoldfastError) -> (ids: [ChunkID], isWhole: Bool) {
         let number = try keeper.number(ofOpen: announcement.upload)
         var ids: [ChunkID] = []

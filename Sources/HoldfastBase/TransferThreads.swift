@@ -8,8 +8,8 @@ package enum TransferThreads {
     package static let allowed = 1...64
     /// Without the setting, a process takes no more, however many cores it has.
     private static let defaultMax = 16
-    /// The limit on open files, divided by this number, also bounds the threads. Each thread keeps three files open, and
-    /// a process may have many clients.
+    /// A thread needs this much of the limit on open files. It keeps only three files open, but a process may have many
+    /// clients.
     private static let filesEach = 256
     /// The same divisor if the setting is given.
     private static let filesEachMin = 32

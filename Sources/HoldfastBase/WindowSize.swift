@@ -10,7 +10,7 @@ package struct WindowSize: Sendable {
     package static let requestsMax = min(64, TransferThreads.filesMax / 16)
     /// The memory that the machine or the cgroup allows this process; 0 if that is unknown.
     package static let memoryBytesOfProcess = ProcessUse().memoryBytesMax
-    /// The largest window is that memory divided by this number. A push holds about three times its window.
+    /// A window takes at most an eighth of that memory, because a push holds about three times its window.
     private static let memoryShare: UInt64 = 8
     /// A longer round trip is taken for a slow link.
     private static let tripMax = TimeAmount.milliseconds(200)

@@ -30,7 +30,7 @@ import Testing
         #expect(plane.state.withLock { $0.published.count } == (changes ? 0 : 1))
     }
 
-    /// Whether a file's times would not be trusted when `seconds` have passed since its last change.
+    /// Whether the file may still hide writes, `seconds` after its last change.
     private func isDoubted(_ path: String, after seconds: Int) throws -> Bool {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         defer { close(descriptor) }

@@ -83,8 +83,9 @@ final class VersionShelf: Sendable {
         try home.own.directory("work", creating: true).directory(id, creating: true)
     }
 
-    /// Links whole files where it can, then copies chunks, and fetches the rest. Returns, by path, what each file was when
-    /// it was known to be right.
+    /// Links whole files where it can, then copies chunks, and fetches the rest.
+    ///
+    /// - Returns: the state of each file at its last check, by path.
     private func fill(
         _ folder: DirectoryHandle, of id: String, with files: [Manifest.File], like base: String?, by puller: Puller
     ) async throws(HoldfastError) -> [[UInt8]: StandingFile] {

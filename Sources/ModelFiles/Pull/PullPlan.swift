@@ -70,7 +70,8 @@ struct PullPlan: Sendable {
         }
     }
 
-    /// Hashes those outgoing files again whose length and `mtime` may not show an edit during the download. Keeps (1).
+    /// Throws if an outgoing file was edited during the download. An edit can keep length and `mtime`, so a doubtful
+    /// file is hashed again. Keeps (1).
     ///
     /// - Parameter touchedOnly: takes only those whose `ctime` has moved since their last hash. A `chmod` or a link moves
     ///   it too, so only the bytes can tell.

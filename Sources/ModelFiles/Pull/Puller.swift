@@ -125,7 +125,8 @@ package struct Puller: Sendable {
     }
 
     /// Makes the temporary files whole and durable. It fetches only the chunks that neither they nor `local` have.
-    /// Returns, by path, what each file was when it was known to be right.
+    ///
+    /// - Returns: the state of each file at its last check, by path.
     func fetch(_ files: [Manifest.File], into staging: Staging, reusing local: LocalChunks) async throws(HoldfastError)
         -> [[UInt8]: StandingFile]
     {

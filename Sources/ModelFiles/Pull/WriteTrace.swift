@@ -2,8 +2,8 @@ internal import Glibc
 internal import HoldfastBase
 internal import Synchronization
 
-/// Notices from a temporary file's length and time that another program has written to it between the writes of a pull.
-/// Such a file is read again. To read every file again would double the time of a pull.
+/// Notices another program that writes to a pull's temporary file. It compares length and `mtime` between the pull's
+/// own writes. The pull then needs to read only such files again.
 final class WriteTrace: Sendable {
     /// What the pull's last write has left; nil once the file was found to be different.
     private let left = Mutex<FileIdentity?>(nil)

@@ -24,7 +24,7 @@ package final class PayloadPool: Sendable {
     private let state = Mutex(State())
 
     /// An empty buffer with room for `count` bytes. A large buffer is aligned to a huge page after its first `head`
-    /// bytes. So a chunk that follows a frame's head can be written directly, without a copy.
+    /// bytes. The chunk in a frame starts there, so direct I/O can write it without a copy.
     package func take(_ count: Int, head: UInt16 = 0) -> ByteBuffer {
         guard Self.sizes.contains(count) else { return ByteBufferAllocator().buffer(capacity: count) }
         var free = state.withLock { state -> ByteBuffer? in
