@@ -3,10 +3,10 @@ internal import NIOCore
 
 /// The address of a Unix socket at a path of any length.
 ///
-/// An address has room for 107 bytes. A longer path is reached through its open directory, so the address is valid
+/// SwiftNIO takes at most 103 bytes. A longer path is reached through its open directory, so the address is valid
 /// only while this object lives.
 final class SocketFile: Sendable {
-    private static let pathBytesMax = 107
+    private static let pathBytesMax = 103
 
     private let directory: Int32?
     private let shortPath: String
