@@ -118,4 +118,25 @@ import Testing
         #expect(try node.pair.sites[1].get("a") == "2")
         #expect(node.pair.sites[1].position == node.pair.sites[0].position)
     }
+
+    @Test func `a late answer of the former standby does not fence a recovered primary`() throws {
+        var pair = try SitePair()
+        var batch = WriteBatch()
+        try Applier.refound(
+            as: 1, at: "host-1:1", lineage: SiteID(9, 9), leaps: false, rows: pair.sites[0].replica.rows, into: &batch)
+        try pair.sites[0].replica.rows.write(batch)
+        try pair.sites[0].replica.restart()
+        let node = ScriptedSite(pair, at: 0)
+        defer { node.stop() }
+        node.answerTime = .seconds(1)
+        let leader = SiteLeader(node: node)
+        _ = node.start { await leader.run() }
+        node.run(.milliseconds(500))
+        let (token, standby) = (Digest(8, 8, 8, 8), try TestSite(3).peer)
+        #expect(try node.pair.sites[0].run(.enroll(token: token, expires: .max)).refusal == nil)
+        #expect(try node.pair.sites[0].run(.admit(token: token, standby)).refusal == nil)
+        node.run(.milliseconds(600))
+        #expect(leader.snapshot.report?.site == pair.sites[1].id, "the former standby has answered")
+        #expect(node.state.site.role == .primary && node.state.site.peer == standby)
+    }
 }

@@ -25,6 +25,8 @@ class Cluster(WireClient):
 
     # How long a command may take.
     command_seconds: float = 60
+    # `format` sets it. A restored cluster keeps this one.
+    name = "restored"
 
     def __init__(self, program: pathlib.Path | str, work: pathlib.Path, nodes: Iterable[Node] = (), token: str = "",
                  **options: Any) -> None:

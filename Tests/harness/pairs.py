@@ -6,7 +6,7 @@ from typing import Any
 
 from harness.checks import Broken
 from harness.cluster import Cluster
-from harness.waits import until
+from harness.waits import SOON, until
 
 
 def site_status(cluster: Cluster) -> Any:
@@ -17,7 +17,7 @@ def follow(standby: Cluster, primary: Cluster) -> None:
     """Makes one cluster the standby of another, as an operator does."""
     token = primary.run("site", "enroll").stdout.decode().strip()
     standby.run("site", "follow", "--primary", ",".join(map(primary.address_of, primary.nodes)), "--token", token)
-    until("the link was connected", lambda: site_status(standby)["link"] == "connected")
+    await_site(standby, "connected", lambda status: status["link"] == "connected", SOON)
 
 
 def await_site(site: Cluster, what: str, condition: Callable[[Any], object], seconds: float = 120) -> Any:

@@ -226,8 +226,10 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         if stated != peer, !answer.endpoints.isEmpty { try await node.propose(.meet(stated)) }
         if let news = answer.accessNews { try await node.propose(.foresee(news, epoch: report.epoch)) }
         // The standby's position is compared with the present feed.
-        let (now, relation) =
+        var (now, relation) =
             view.record.role == .primary ? try await node.look(at: report.position) : (view, .diverged)
+        // A new standby was enrolled during the poll. The former one's answer is about the former pair.
+        if now.record.peer?.site != peer.site { (now, relation) = (view, .diverged) }
         for command in SiteLink.commands(
             on: answer.answer, relation: relation, at: now.record, own: now.report ?? own,
             primaryEndpoints: answer.endpoints)
