@@ -27,8 +27,9 @@ SETS = {
     "uv": ["uv==0.13.15"],
     # For the quickstart and the benchmark, which should not wait for PyTorch.
     "hf": HUB,
-    "hub2": [*HUB, "transformers==5.27.1", "boto3==1.43.117", "aiobotocore==3.10.0", "s3fs==2026.9.0",
-             "runai-model-streamer==0.18.0", "runai-model-streamer-s3==0.18.0"],
+    "hub2": [*HUB, "boto3==1.43.117", "aiobotocore==3.10.0", "s3fs==2026.9.0"],
+    # The clients that need PyTorch, which takes minutes to install and to import.
+    "torch": [*HUB, "transformers==5.27.1", "runai-model-streamer==0.18.0", "runai-model-streamer-s3==0.18.0"],
     # What the package in Sources/Python needs, and what it is compared with.
     "arrays": ["numpy==2.4.6", "ml_dtypes==0.7.0", "safetensors==0.8.0"],
     "kubernetes": ["kubernetes-validate==1.37.0"],
@@ -104,8 +105,8 @@ def install(name: str, place: pathlib.Path) -> None:
         call(place / "bin/pip", "install", "--quiet", "--only-binary", ":all:", *SETS[name])
         return
     call(base_python(), "-m", "venv", "--clear", "--without-pip", place)
-    if name in ("hub2", "example-steps"):
-        # The Run:ai streamer and the training need PyTorch, and PyPI's own build would bring gigabytes of CUDA.
+    if name in ("torch", "example-steps"):
+        # PyPI's own build of PyTorch would bring gigabytes of CUDA.
         try:
             from_pypi(place, TORCH)
         except Missing:

@@ -93,7 +93,7 @@ class Door:
         return self.begin(client, *arguments, **environment).end(status, says)
 
     def python(self, clients, script, *arguments, **options):
-        """Runs an indented script with the packages of "hub2", "hub1" or "hub036"."""
+        """Runs an indented script with the packages of "hub2", "hub1", "hub036" or "torch"."""
         return self.run(f"{clients}/python", "-c", textwrap.dedent(script), *arguments, **options)
 
 

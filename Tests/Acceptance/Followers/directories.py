@@ -170,13 +170,16 @@ def test_transformers_loads_from_the_layout_hf(world):
         store.publish(reference, content=gpt2(words=words))
         once(store, reference.split("@")[0], cache, "--layout", "hf")
     script = """if True:
-        import huggingface_hub, transformers
-        print([len(transformers.AutoModel.from_pretrained(name).wte.weight) for name in ("a/b", "c")])
+        import huggingface_hub
         print(huggingface_hub.snapshot_download("a/b"), huggingface_hub.scan_cache_dir().warnings)"""
     variables = QUIET | {"HOME": str(world.work), "HF_HUB_CACHE": str(cache), "HF_HUB_OFFLINE": "1",
                          "HF_ENDPOINT": "http://127.0.0.1:1"}
-    says = f"[40, 48] {in_force(cache, 'hf')} []"
-    Client(world, [find("hub2/python"), "-c", script], variables).end(says=says)
+    Client(world, [find("hub2/python"), "-c", script], variables).end(says=f"{in_force(cache, 'hf')} []")
+    if in_full("transformers with a follower"):
+        script = """if True:
+            import transformers
+            print([len(transformers.AutoModel.from_pretrained(name).wte.weight) for name in ("a/b", "c")])"""
+        Client(world, [find("torch/python"), "-c", script], variables).end(says="[40, 48]")
 
 
 def test_the_layout_triton_is_a_model_repository(world):

@@ -91,7 +91,7 @@ def test_python_keeps_every_kind_of_array(world):
 @pytest.mark.long
 def test_python_pushes_the_tensors_of_pytorch(world):
     """BF16, FP8, gradients, strides and shared storage arrive as safetensors reads them."""
-    packages = next(find("hub2/python").parents[1].glob("lib/*/site-packages"))
+    packages = next(find("torch/python").parents[1].glob("lib/*/site-packages"))
     run(Local(world), "pytorch", packages)
 
 

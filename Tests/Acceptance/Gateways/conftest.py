@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from harness.checks import IS_SHORT
 from harness.clients import provide_all
 
 
@@ -14,4 +15,4 @@ def clients(pytestconfig):
     One worker installs, and the others wait for its lock.
     """
     if not (pytestconfig.option.only or pytestconfig.option.keyword) and all(map(os.path.isdir, pytestconfig.args)):
-        provide_all("hub2", "hub1", "hub036", "conda")
+        provide_all("hub2", "hub1", "hub036", "conda", *([] if IS_SHORT else ["torch"]))

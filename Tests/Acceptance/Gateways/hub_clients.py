@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from harness.checks import expect
+from harness.checks import expect, in_full
 from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
 from harness.sites import Local
@@ -81,9 +81,9 @@ READS = """
 """
 
 TRANSFORMERS = """
-    import transformers
+    import sys, transformers
     loaded = transformers.AutoModel.from_pretrained("org/m").state_dict()
-    local = transformers.AutoModel.from_pretrained(source).state_dict()
+    local = transformers.AutoModel.from_pretrained(sys.argv[1]).state_dict()
     assert all(tensor.equal(local[name]) for name, tensor in loaded.items())
 """
 
@@ -97,9 +97,11 @@ def test_hub_clients_and_transformers_read(world):
     site("model", "alias", "set", "org/m", "old", "1")
     site("model", "copy", "org/m@2", "solo")
     gateway, node = Gateway(site), node_door(site)
-    node.acting(site.token).python("hub2", READS + TRANSFORMERS, source)
+    node.acting(site.token).python("hub2", READS, source)
     gateway.acting(None).python("hub1", READS, source)
     node.acting(site.token).python("hub036", READS, source)
+    if in_full("transformers at a node"):
+        node.acting(site.token).python("torch", TRANSFORMERS, source)
 
 
 @pytest.mark.long
@@ -112,7 +114,7 @@ def test_a_pipeline_finds_the_task_of_a_pushed_and_of_a_fetched_model(world):
     store.publish("org/pushed@1", content=files)
     hub.commit("org/fetched", files)
     hub.cards["org/fetched"] = {"pipeline_tag": "text-generation", "library_name": "transformers"}
-    Gateway(store, "--upstream", hub.url).python("hub2", """
+    Gateway(store, "--upstream", hub.url).python("torch", """
         import transformers
         for name in ("org/pushed", "org/fetched"):
             made = transformers.pipeline(model=name)

@@ -8,7 +8,7 @@ import time
 import urllib.parse
 import xml.etree.ElementTree as xml
 
-from harness.checks import expect, same
+from harness.checks import expect, in_full, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.folders import files_in
@@ -153,7 +153,6 @@ def test_s3_signatures_give_the_rights_of_their_token(world):
 CLIENTS = """
     import json, os, pathlib, sys, urllib.request
     import boto3, botocore.config, botocore.exceptions, s3fs
-    from runai_model_streamer import SafetensorsStreamer, list_safetensors
     source, paths = pathlib.Path(sys.argv[1]), json.loads(sys.argv[2])
     weights = (source / "w.safetensors").read_bytes()
     s3 = boto3.client("s3", config=botocore.config.Config(signature_version="s3v4"))
@@ -180,7 +179,12 @@ CLIENTS = """
     with files.open("models/Org/m@latest/w.safetensors", block_size=1000) as file:
         file.seek(4_194_000)
         assert file.read(1000) == weights[4_194_000:4_195_000]
+"""
 
+STREAMER = """
+    import pathlib, sys
+    from runai_model_streamer import SafetensorsStreamer, list_safetensors
+    weights = pathlib.Path(sys.argv[1], "w.safetensors").read_bytes()
     with SafetensorsStreamer() as streamer:
         streamer.stream_files(list_safetensors("s3://models/Org/m@1"))
         found = {name: tensor.numpy().tobytes() for name, tensor in streamer.get_tensors()}
@@ -196,6 +200,8 @@ def test_real_clients_read_from_s3(world):
     site("model", "push", "Org/m@1", source)
     node = node_door(site)
     node.python("hub2", CLIENTS, source, json.dumps(sorted(content, key=str.encode)))
+    if in_full("the Run:ai streamer"):
+        node.python("torch", STREAMER, source)
     for door in (node, Gateway(site)):
         copy = world.path("copy")
         door.run("conda/rclone", "copy", "--s3-provider", "Other", "--s3-env-auth", "--s3-endpoint", door.url,
