@@ -222,6 +222,8 @@ if let index = Context.environment["HOLDFAST_TEST_INDEX"] {
                 ["-enable-testing"]
             }
         target.swiftSettings = (target.swiftSettings ?? []) + [.unsafeFlags(flags)]
+        // `Holdfast` needs these three, and then uses one core for minutes. The tests wait, and take the other core.
+        if target.name == "TestSupport" { target.dependencies += ["BackupFormat", "ChunkReplication", "Transport"] }
     }
 }
 
@@ -234,8 +236,10 @@ if let directory = Context.environment["HOLDFAST_PORTABLE"] {
     ]
     var flags = ["-static-stdlib", "-L\(directory)", "\(directory)/arc4random.o", "-Xclang-linker", "-static-libgcc"]
     // CI starts the program thousands of times. At a fixed address, each start is about a fifth cheaper.
-    // A release keeps its random address (ASLR).
-    if Context.environment["HOLDFAST_TEST_INDEX"] != nil { flags += ["-Xclang-linker", "-no-pie"] }
+    // A release keeps its random address (ASLR). Exported symbols cost another tenth, because dladdr scans them all.
+    if Context.environment["HOLDFAST_TEST_INDEX"] != nil {
+        flags += ["-Xclang-linker", "-no-pie", "-Xlinker", "--no-export-dynamic"]
+    }
     for target in package.targets where target.name == "HoldfastCLI" {
         target.linkerSettings = [.unsafeFlags(flags + libraries.map { "-l\($0)" })]
     }
