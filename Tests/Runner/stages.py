@@ -14,6 +14,8 @@ PROCESSORS = len(os.sched_getaffinity(0))
 # The short form leaves out these stages, which check no safety rule. The last table names them.
 IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
 BY_HAND = ("examples", "tour", "release")
+# The short form keeps the files of these stages in memory. They check nothing that depends on the file system.
+IN_MEMORY = ("bucket", "backups", "gateways", "attacks")
 
 
 class Phase(enum.IntEnum):
@@ -96,7 +98,8 @@ def outside(name, what, *command, phase=Phase.WAIT, packages=(), **options):
 
 def suite(name, what, folder, *options, phase=Phase.ALONE, packages=()):
     """A stage that is a suite of Tests/Acceptance."""
-    return Stage(name, what, phase, lambda: suites.parts(folder, *options), ("optimised",), ("python3-venv", *packages))
+    return Stage(name, what, phase, lambda: suites.parts(folder, *options, in_memory=IS_SHORT and name in IN_MEMORY),
+                 ("optimised",), ("python3-venv", *packages))
 
 
 def paired(name, what, folder, *options, workers=3, packages=()):
@@ -141,7 +144,7 @@ LONG = [
            packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
     paired("followers", "followed directories, and the Python package", "Followers", packages=("strace",)),
     suite("watch", "status, slow nodes, spares, alerts, console, image", "Watch",
-          packages=("buildah", "chromium-headless-shell", "iproute2", "mmdebstrap")),
+          packages=("buildah", "chromium-headless-shell", "iproute2", *(() if IS_SHORT else ("mmdebstrap",)))),
     outside("tour", "the whole picture, as a newcomer sees it", "Cluster/tour", phase=Phase.ALONE,
             packages=("curl", "openssl", "python3-venv")),
     Stage("examples", "Flask, Dask and Flower, with real models", Phase.ALONE, examples, ("optimised",),

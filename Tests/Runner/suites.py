@@ -1,17 +1,32 @@
 """Runs a suite of Tests/Acceptance, and reads from pytest's report what has failed and what was left out."""
 
+import os
 import re
 from xml.etree import ElementTree
 
 from parts import LOGS, OPTIMISED, Part
 
+MEMORY_FOLDER = "/dev/shm"
+MEMORY_BYTES_MIN = 8 << 30
 
-def parts(suite, *options):
+
+def memory_folder() -> dict[str, str]:
+    """The environment that puts temporary files into memory. It is empty if this machine has no room for them."""
+    if "TMPDIR" in os.environ or not os.access(MEMORY_FOLDER, os.W_OK):
+        return {}
+    found = os.statvfs(MEMORY_FOLDER)
+    # The tests compile libraries and write scripts there.
+    fits = found.f_bavail * found.f_frsize >= MEMORY_BYTES_MIN and not found.f_flag & os.ST_NOEXEC
+    return {"TMPDIR": MEMORY_FOLDER} if fits else {}
+
+
+def parts(suite, *options, in_memory=False):
     report = LOGS / f"{suite}.xml"
     report.unlink(missing_ok=True)
     # The report has the whole message of each failure. -rP leaves out the summary of pytest, which cuts them.
     command = [f"Tests/{suite}/run", *options, "-rP", f"--junitxml={report}"]
-    return [Part(command, " ".join(command[:-2]), {"HOLDFAST_BIN": str(OPTIMISED)}, prints_progress=True,
+    environment = {"HOLDFAST_BIN": str(OPTIMISED)} | (memory_folder() if in_memory else {})
+    return [Part(command, " ".join(command[:-2]), environment, prints_progress=True,
                  judge=lambda output: judge(output, report))]
 
 

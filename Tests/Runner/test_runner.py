@@ -130,3 +130,14 @@ def test_tests_that_did_not_run_are_failures(monkeypatch):
     for every_suite, count in (("", 0), ("1", 1)):
         monkeypatch.setenv("HOLDFAST_EVERY_SUITE", every_suite)
         assert len(failures(ran, ["T.A/a()", "T.SignatureVectors/a()"], SignatureVectors="no data")) == count
+
+
+@pytest.mark.parametrize("gibibytes, flags, own_folder, is_used", [
+    (8, 0, False, True), (7, 0, False, False), (8, os.ST_NOEXEC, False, False), (8, 0, True, False)])
+def test_files_go_to_memory_only_where_the_tests_can_work(tmp_path, monkeypatch, gibibytes, flags, own_folder, is_used):
+    """A container often has 64 MiB there, and may run no program from it."""
+    found = types.SimpleNamespace(f_bavail=gibibytes << 18, f_frsize=4096, f_flag=flags)
+    monkeypatch.setattr(suites, "MEMORY_FOLDER", str(tmp_path))
+    monkeypatch.setattr(os, "statvfs", lambda _: found)
+    monkeypatch.setattr(os, "environ", {"TMPDIR": "/disk"} if own_folder else {})
+    assert suites.memory_folder() == ({"TMPDIR": str(tmp_path)} if is_used else {})
