@@ -41,23 +41,35 @@ struct RoutedUploads: UploadPlane {
         -> UploadOpening
     {
         var deadline = store.deadline
+        /// The upload that has ended between the two commands, although no other push needed its place.
+        var ended: UploadOpening?
         while true {
-            var isOpen = false
+            var opened: UploadOpening?
             do throws(HoldfastError) {
                 let outcome = try await repeated(.uploadBegin(upload, name: name, version: version))
                 guard case .upload(let info) = outcome else { throw HoldfastError.unexpected(outcome) }
-                isOpen = true
-                let session = router.session?.id
+                let opening = UploadOpening.open(number: info.number, session: router.session?.id)
+                opened = opening
+                if let ended, case .open(let old, _) = ended, old != info.number, !opening.hasSiteChanged(since: ended)
+                {
+                    try await abort(upload)
+                    throw HoldfastError(
+                        .preconditionFailed,
+                        "Somebody aborted upload \(upload) as it began. To publish the model all the same, try again.")
+                }
                 if info.statedBytes != bytes { try await reserve(bytes, for: info) }
-                return .open(number: info.number, session: session)
+                return opening
             } catch {
                 // Too many uploads may be open. A full disk would have details.
-                if error.code == .resourceExhausted, !isOpen, error.details.isEmpty, try await waitsForPlace() {
+                if error.code == .resourceExhausted, opened == nil, error.details.isEmpty, try await waitsForPlace() {
                     deadline = store.deadline
                     continue
                 }
-                // The other site took over between the two commands, or another push took the empty upload's place.
-                if error.code == .notFound, NIODeadline.now() < deadline { continue }
+                // The other site took over, another push took the empty upload's place, or somebody aborted it.
+                if error.code == .notFound, NIODeadline.now() < deadline {
+                    ended = try await isCrowded() ? nil : opened
+                    continue
+                }
                 // The upload was published, or it is open for another version.
                 guard error.code == .alreadyExists,
                     try await !store.uploads().contains(where: { $0.upload == upload.hex })

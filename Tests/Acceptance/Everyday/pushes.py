@@ -9,8 +9,11 @@ import shutil
 import signal
 import struct
 import subprocess
+import threading
 
 from harness.checks import expect, same
+from harness.folders import write_files
+from harness.links import Link
 from harness.waits import eventually
 
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:" + b"a" * 64 + b"\nsize 440473133\n"
@@ -342,3 +345,33 @@ def test_pushes_and_copies_survive_changes_of_the_primary(world):
     command.end()
     published = [row["name"] for row in at(primary, "model", "list", "--json").json["models"]]
     same(sorted(published), sorted([*names, "forced", "back"]), "the versions are")
+
+
+class HeldLink(Link):
+    """Holds back the first answer that comes once `is_due` holds, until `goes_on` is set."""
+
+    def __init__(self, is_due):
+        super().__init__()
+        self.is_due, self.holds, self.goes_on = is_due, threading.Event(), threading.Event()
+
+    def carry(self, count, is_answer):
+        if is_answer and not self.goes_on.is_set() and self.is_due():
+            self.holds.set()
+            self.goes_on.wait()
+
+
+def test_an_abort_ends_a_push_that_has_just_begun(world):
+    """The abort comes before the push has heard that its upload is open."""
+    site = world.site()
+
+    def uploads(): return site.json("model", "uploads", "list")["uploads"]
+    link = HeldLink(uploads)
+    world.closing.callback(link.close)
+    world.closing.callback(link.goes_on.set)
+    folder = write_files(world.path("model"), {"w": b"weights"})
+    push = site.begin("model", "push", "m@1", folder, HOLDFAST_ENDPOINT=link.to(site.nodes[0].endpoint))
+    eventually("the upload was open", link.holds.is_set)
+    site("model", "uploads", "abort", uploads()[0]["upload"])
+    link.goes_on.set()
+    push.end(status="failure", says="Somebody aborted")
+    same((site.versions(), uploads()), ({}, []), "the versions and the uploads are")
