@@ -15,6 +15,7 @@ from harness.checks import expect, same
 from harness.folders import write_files
 from harness.links import Link
 from harness.waits import eventually
+from harness.wire import CALL, call
 
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:" + b"a" * 64 + b"\nsize 440473133\n"
 APPLE_DOUBLE = b"\x00\x05\x16\x07\x00\x02\x00\x00".ljust(4096, b"\0")
@@ -364,7 +365,7 @@ def test_an_abort_ends_a_push_that_has_just_begun(world):
     """The abort comes before the push has heard that its upload is open."""
     site = world.site()
 
-    def uploads(): return site.json("model", "uploads", "list")["uploads"]
+    def uploads(): return json.loads(site.ask(CALL, call("model.uploads")))["uploads"]
     link = HeldLink(uploads)
     world.closing.callback(link.close)
     world.closing.callback(link.goes_on.set)
