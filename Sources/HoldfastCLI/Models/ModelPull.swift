@@ -79,7 +79,7 @@ struct ModelPull: AsyncParsableCommand {
         do throws(HoldfastError) {
             if orStale { _ = try await store.resolve(reference) }
         } catch {
-            guard error.code == .unavailable else { throw error }
+            guard ExitStatus.of(error.code) == ExitStatus.unavailable else { throw error }
             StandardError.line("Warning: no fresh answer came, so this pull may get an older version.")
             consistency = .stale
         }

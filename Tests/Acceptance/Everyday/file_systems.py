@@ -7,6 +7,7 @@ import signal
 from harness.checks import expect, same
 from harness.commands import Command
 from harness.folders import files_in
+from harness.links import Link
 from harness.waits import until
 
 NO_FLAGS, NO_LINKS, NO_LOCKS = "renameat2:error=EINVAL", "link,linkat:error=EPERM", "flock:error=ENOSYS"
@@ -120,4 +121,20 @@ def test_a_pull_can_fall_back_to_a_stale_answer(world):
     expect("older version" not in site("model", "pull", "m", world.path("fresh"), "--or-stale").text, "it warned")
     site.nodes.pop().kill()
     site("model", "pull", "m", target, "--or-stale", "--timeout", 2, says="may get an older version")
+    same(files_in(target), files, "the files are")
+
+
+def test_a_pull_falls_back_if_no_fresh_answer_comes_in_time(world):
+    """The link is so slow that the client's own deadline passes after the hello, during the read."""
+    site, link = world.site(), Link()
+    world.closing.callback(link.close)
+    files, target, link.delay = site.publish("m@1"), world.path("pulled"), 0.4
+    pull = site.begin("model", "pull", "m", target, "--or-stale", "--timeout", 2,
+                      HOLDFAST_ENDPOINT=link.to(site.nodes[0].endpoint))
+    said = b""
+    while b"may get an older version" not in said:
+        said += (more := os.read(pull.process.stderr.fileno(), 1000))
+        expect(more, f"the pull has ended without falling back: {said}")
+    link.delay = 0
+    pull.end()
     same(files_in(target), files, "the files are")
