@@ -128,7 +128,7 @@ def test_a_pull_falls_back_if_no_fresh_answer_comes_in_time(world):
     """The link is so slow that the client's own deadline passes after the hello, during the read."""
     site, link = world.site(), Link()
     world.closing.callback(link.close)
-    files, target, link.delay = site.publish("m@1"), world.path("pulled"), 0.4
+    files, target, link.delay = site.publish("m@1"), world.path("pulled"), 0.33
     pull = site.begin("model", "pull", "m", target, "--or-stale", "--timeout", 2,
                       HOLDFAST_ENDPOINT=link.to(site.nodes[0].endpoint))
     said = b""
