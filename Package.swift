@@ -222,7 +222,7 @@ if let index = Context.environment["HOLDFAST_TEST_INDEX"] {
                 ["-enable-testing"]
             }
         target.swiftSettings = (target.swiftSettings ?? []) + [.unsafeFlags(flags)]
-        // `Holdfast` needs these three, and then uses one core for minutes. The tests wait, and take the other core.
+        // Compiling `Holdfast` leaves a core idle for minutes. With the same dependencies, the tests compile meanwhile.
         if target.name == "TestSupport" { target.dependencies += ["BackupFormat", "ChunkReplication", "Transport"] }
     }
 }
@@ -236,7 +236,8 @@ if let directory = Context.environment["HOLDFAST_PORTABLE"] {
     ]
     var flags = ["-static-stdlib", "-L\(directory)", "\(directory)/arc4random.o", "-Xclang-linker", "-static-libgcc"]
     // CI starts the program thousands of times. At a fixed address, each start is about a fifth cheaper.
-    // A release keeps its random address (ASLR). Exported symbols cost another tenth, because dladdr scans them all.
+    // CI's program also exports no symbols, because dladdr spends a tenth of each start scanning them.
+    // A release keeps its symbols and its random address (ASLR).
     if Context.environment["HOLDFAST_TEST_INDEX"] != nil {
         flags += ["-Xclang-linker", "-no-pie", "-Xlinker", "--no-export-dynamic"]
     }

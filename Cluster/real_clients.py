@@ -28,7 +28,7 @@ SETS = {
     # For the quickstart and the benchmark, which should not wait for PyTorch.
     "hf": HUB,
     "hub2": [*HUB, "boto3==1.43.117", "aiobotocore==3.10.0", "s3fs==2026.9.0"],
-    # The clients that need PyTorch, which takes minutes to install and to import.
+    # The clients that need PyTorch, which is slow to install and to import.
     "torch": [*HUB, "transformers==5.27.1", "runai-model-streamer==0.18.0", "runai-model-streamer-s3==0.18.0"],
     # What the package in Sources/Python needs, and what it is compared with.
     "arrays": ["numpy==2.4.6", "ml_dtypes==0.7.0", "safetensors==0.8.0"],

@@ -3,8 +3,8 @@ internal import NIOCore
 
 /// The address of a Unix socket at a path of any length.
 ///
-/// SwiftNIO takes at most 103 bytes. A longer path is reached through its open directory, so the address is valid
-/// only while this object lives.
+/// SwiftNIO accepts a socket path of at most 103 bytes. For a longer path, this object opens the directory and uses
+/// `/proc/self/fd`. So the address is valid only while this object lives.
 final class SocketFile: Sendable {
     private static let pathBytesMax = 103
 

@@ -14,7 +14,7 @@ PROCESSORS = len(os.sched_getaffinity(0))
 # The short form leaves out these stages, which check no safety rule. The last table names them.
 IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
 BY_HAND = ("examples", "tour", "release")
-# The short form keeps the files of these stages in memory. They check nothing that depends on the file system.
+# The short form keeps the files of these stages in memory. The other stages cover writes to a disk.
 IN_MEMORY = ("bucket", "backups", "gateways", "attacks")
 
 

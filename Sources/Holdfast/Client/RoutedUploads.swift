@@ -41,7 +41,7 @@ struct RoutedUploads: UploadPlane {
         -> UploadOpening
     {
         var deadline = store.deadline
-        /// The upload that has ended between the two commands, although no other push needed its place.
+        // Set if the upload ended between `uploadBegin` and `uploadReserve`, unless a crowd can explain that.
         var ended: UploadOpening?
         while true {
             var opened: UploadOpening?
@@ -55,7 +55,7 @@ struct RoutedUploads: UploadPlane {
                     try await abort(upload)
                     throw HoldfastError(
                         .preconditionFailed,
-                        "Somebody aborted upload \(upload) as it began. To publish the model all the same, try again.")
+                        "Somebody aborted upload \(upload). To publish the model, try again.")
                 }
                 if info.statedBytes != bytes { try await reserve(bytes, for: info) }
                 return opening
@@ -65,7 +65,7 @@ struct RoutedUploads: UploadPlane {
                     deadline = store.deadline
                     continue
                 }
-                // The other site took over, another push took the empty upload's place, or somebody aborted it.
+                // A failover, a crowd or an abort has ended the upload. The next attempt checks for an abort.
                 if error.code == .notFound, NIODeadline.now() < deadline {
                     ended = try await isCrowded() ? nil : opened
                     continue

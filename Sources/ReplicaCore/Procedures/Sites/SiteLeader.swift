@@ -228,7 +228,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         // The standby's position is compared with the present feed.
         var (now, relation) =
             view.record.role == .primary ? try await node.look(at: report.position) : (view, .diverged)
-        // A new standby was enrolled during the poll. The former one's answer is about the former pair.
+        // If a new standby was enrolled during the poll, judge the old standby's answer by the record before the poll.
         if now.record.peer?.site != peer.site { (now, relation) = (view, .diverged) }
         for command in SiteLink.commands(
             on: answer.answer, relation: relation, at: now.record, own: now.report ?? own,
