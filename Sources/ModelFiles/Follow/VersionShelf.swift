@@ -229,7 +229,9 @@ final class VersionShelf: Sendable {
         forget(id)
         try await WorkThreads.models.run { [home] () throws(HoldfastError) in  // Keeps (3).
             let (body, manifests) = (manifest.encoded(), try home.own.directory("manifests", creating: true))
-            try manifests.write(body + body.withUnsafeBytes { SHA256.digest(of: $0) }.bytes, to: id).sync()
+            // It gets its name after the fsync, so that a later attempt never trusts a file whose fsync has failed.
+            try home.own.write(body + body.withUnsafeBytes { SHA256.digest(of: $0) }.bytes, to: "manifest.new").sync()
+            try home.own.move("manifest.new", to: id, in: manifests, replacing: true)
             try manifests.sync()
             try home.own.sync()
         }

@@ -49,8 +49,20 @@ struct Staging: Sendable {
     /// Fsyncs a temporary file, and returns its status. Blocks on the disk.
     func sync(_ file: Manifest.File) throws(HoldfastError) -> stat {
         let opened = try open(name(of: file), flags: O_RDONLY)
-        try opened.sync()
+        try removingAfterFailure(name(of: file)) { () throws(HoldfastError) in try opened.sync() }
         return try opened.status()
+    }
+
+    /// Removes a temporary file if its fsync or a read fails, so that no later pull trusts it. Blocks on the disk.
+    func removingAfterFailure<Value>(_ name: String, _ work: () throws(HoldfastError) -> Value) throws(HoldfastError)
+        -> Value
+    {
+        do throws(HoldfastError) {
+            return try work()
+        } catch {
+            try? directory.unlink(name)  // The first error names the cause.
+            throw error
+        }
     }
 
     /// Moves a temporary file to its place. Blocks on the disk.

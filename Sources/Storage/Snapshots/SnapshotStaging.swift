@@ -81,12 +81,22 @@ package final class SnapshotStaging: Sendable {
     package func finish(_ file: SnapshotManifest.File) throws(SnapshotError) {
         do {
             let part = try OpenFile(partPath(file), O_RDWR | O_CREAT)
-            let (bytes, digest) = try part.digest()
+            let bytes: UInt64
+            let digest: Digest
+            do {
+                try part.sync()
+                // After a failed write, the cache has bytes that the disk lacks. So the digest must come from the disk.
+                _ = posix_fadvise(part.descriptor, 0, 0, POSIX_FADV_DONTNEED)
+                (bytes, digest) = try part.digest()
+            } catch {
+                // A second fsync would report no error.
+                try FileTree.remove(partPath(file))
+                throw error
+            }
             guard bytes == file.bytes, digest == file.digest else {
                 try FileTree.remove(partPath(file))
                 throw SnapshotError(.corrupted, "The snapshot's file \(file.name) arrived damaged.")
             }
-            try part.sync()
             try FileTree.rename(partPath(file), to: path + "/" + file.digest.hex)
             try FileTree.syncDirectory(path)
         } catch {
