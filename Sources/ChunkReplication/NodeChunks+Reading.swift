@@ -37,6 +37,11 @@ extension NodeChunks: ChunkSource {
             do throws(HoldfastError) {
                 try await fetcher.fetch(id)
             } catch {
+                // A node with a full disk passes a peer's bytes on without keeping them.
+                if error.code == .resourceExhausted, let bytes = await fetcher.borrow(id, patience: ChunkLimits.askWait)
+                {
+                    return bytes
+                }
                 // A peer may be starting; one that says "deleted" is believed where nothing names the chunk here either.
                 let isNamed = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.isNamed(id) }
                 if isNamed, keeper.commands.bucket != nil, keeper.bucket?.outage == nil,

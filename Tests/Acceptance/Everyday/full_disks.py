@@ -20,8 +20,9 @@ def test_one_full_disk_costs_the_cluster_nothing(world):
     site.write("key")
     expect("refused" not in site.condition("disk-full"), site.condition("disk-full"))
     # A node looks for room before it gives up a chunk.
-    site.publish("new@1")
+    files = site.publish("new@1")
     eventually("the full node gave up a chunk", lambda: "could not store it" in first.log.read_text())
+    same(site.pull("new@1", "--endpoint", first.endpoint), files, "through the full node, the files are")
     site("model", "undelete", "deleted@1")
     site("model", "delete", "deleted@1")
     fill(site, next(node for node in site.nodes if node not in (first, site.leader())))
