@@ -47,8 +47,8 @@ package final class ChunkKeeper: Sendable {
     let roomRefusal: @Sendable (Int) -> HoldfastError?
     package let form: @Sendable () -> ChunkForm?
     let bucket: (any BucketPlane)?
-    /// For each open upload, the random numbers of the objects that the bucket has given whole. A lone node adds the first
-    /// words of the chunks whose files it has checked.
+    /// For each open upload, the random numbers of the objects that the bucket has given whole. It also has the first
+    /// words of the chunks whose files the node has checked.
     let tried = Mutex<[ChunkSurvey.Version: Set<UInt64>]>([:])
 
     init(

@@ -5,7 +5,9 @@ package import ReplicaCore
 /// What nodes and clients ask of a node's chunk plane. The bytes of chunks travel beside it, on bulk connections.
 package enum ChunkRequest: Sendable, Hashable {
     /// Which chunks of an open upload from `first` on are here, fsynced? Answer: a bitmap.
-    case have(UploadID, first: UInt64, count: Int, appliedAtLeast: LogIndex)
+    ///
+    /// A sender that has the bytes sets `checksFiles`. The node then reads its files, and reports a damaged one as absent.
+    case have(UploadID, first: UInt64, count: Int, appliedAtLeast: LogIndex, checksFiles: Bool = false)
     /// Is every chunk that the open upload names here, fsynced? Answer: a receipt.
     case receipt(UploadID, appliedAtLeast: LogIndex)
     /// The holder has these chunks of the upload. No answer.

@@ -122,6 +122,8 @@ package final class NodeChunks: Sendable {
         guard ordinal < ReplicaCore.Limits.uploadChunksMax else {
             throw HoldfastError(.invalidArgument, "No upload has a chunk number \(ordinal).")
         }
+        // A limited token also sends chunks that are here. The store would keep a damaged file in their place.
+        try await checkFiles(of: [id], for: upload)
         announcer.begin()
         do throws(HoldfastError) {
             try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
@@ -154,12 +156,12 @@ package final class NodeChunks: Sendable {
     ) async -> ChunkAnswer {
         do throws(HoldfastError) {
             switch request {
-            case .have(let upload, let first, let count, let index):
+            case .have(let upload, let first, let count, let index, let checksFiles):
                 try await commands.waitApplied(index, deadline: deadline)
                 let asked = try await keeper.readers.run { () throws(HoldfastError) in
                     try self.keeper.asked(of: upload, first: first, count: count)
                 }
-                return try await have(asked, count: count, for: upload)
+                return try await have(asked, count: count, for: upload, checksFiles: checksFiles)
             case .receipt(let upload, let index):
                 try await commands.waitApplied(index, deadline: deadline)
                 return .receipt(try await keeper.receipt(of: upload))
@@ -180,13 +182,12 @@ package final class NodeChunks: Sendable {
     }
 
     /// Sets the bits of the chunks that a sender may skip.
-    package func have(_ asked: [(place: Int, id: ChunkID)], count: Int, for upload: UploadID?)
+    package func have(_ asked: [(place: Int, id: ChunkID)], count: Int, for upload: UploadID?, checksFiles: Bool)
         async throws(HoldfastError) -> ChunkAnswer
     {
-        if commands.members.isQuorum([commands.node]), count <= ModelLimits.batchChunksMax,
-            let open = commands.openUploads.first(where: { $0.id == upload })
-        {
-            try await checkOnlyCopies(of: asked.map(\.id), for: .init(upload: open.id, number: open.number))
+        // A sole voter may have the only copy of a chunk, so it checks its files for every sender.
+        if checksFiles || commands.members.isQuorum([commands.node]), count <= ModelLimits.batchChunksMax, let upload {
+            try await self.checkFiles(of: asked.map(\.id), for: upload)
         }
         let present = try await fetcher.bucket.present(asked.map(\.id))
         var bitmap = ChunkBitmap(count: count)
@@ -194,18 +195,27 @@ package final class NodeChunks: Sendable {
         return .bitmap(bitmap)
     }
 
-    /// A sole voter may have the only copy of a chunk. So it reads each file once before an upload relies
-    /// on it. A damaged one goes to the quarantine, and the sender sends that chunk.
-    private func checkOnlyCopies(of ids: [ChunkID], for upload: ChunkSurvey.Version) async throws(HoldfastError) {
-        let damaged = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
-            var damaged: [ChunkID] = []
-            for id in ids where keeper.tried.withLock({ $0[upload]?.contains(id.word0) != true }) {
-                if try keeper.holds(id), try !keeper.verify(id) { damaged.append(id) }
-                keeper.tried.withLock { _ = $0[upload, default: []].insert(id.word0) }
-            }
-            return damaged
+    /// Reads each file once before an upload relies on it. A damaged one goes to the quarantine, so that the sender's bytes
+    /// can replace it. The other members then check their copies too.
+    private func checkFiles(of ids: [ChunkID], for id: UploadID) async throws(HoldfastError) {
+        guard let open = commands.openUploads.first(where: { $0.id == id }) else { return }
+        let upload = ChunkSurvey.Version(upload: open.id, number: open.number)
+        let unread = keeper.tried.withLock { tried in ids.filter { tried[upload]?.contains($0.word0) != true } }
+        guard !unread.isEmpty else { return }
+        let held = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
+            var held: [ChunkID] = []
+            for id in unread where try keeper.holds(id) { held.append(id) }
+            return held
         }
-        for id in damaged { await watch.lost(id) }
+        try await forEach(held, window: ModelLimits.diskJobsMax) { [self] (id) throws(HoldfastError) in
+            let isWhole = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.verify(id) }
+            if !isWhole {
+                await watch.lost(id)
+                fetcher.askOthersToCheck(id)
+            }
+            keeper.tried.withLock { _ = $0[upload, default: []].insert(id.word0) }
+        }
+        keeper.tried.withLock { $0[upload, default: []].formUnion(unread.map(\.word0)) }
     }
 
     private func locate(_ ids: [ChunkID]) async throws(HoldfastError) -> ChunkBitmap {

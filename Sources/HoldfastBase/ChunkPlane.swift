@@ -54,7 +54,10 @@ package protocol UploadPlane: Sendable {
     /// The same with the chunks of an earlier version that they resemble.
     func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID], bases: ChunkBases?) async throws(HoldfastError)
     /// Which of the upload's chunks from `firstOrdinal` on the node that takes the bytes has durably.
-    func have(_ upload: UploadID, firstOrdinal: Int, count: Int) async throws(HoldfastError) -> [Bool]
+    ///
+    /// - Parameter checksFiles: whether the node reads its files first. That is for chunks which the caller can send.
+    func have(_ upload: UploadID, firstOrdinal: Int, count: Int, checksFiles: Bool) async throws(HoldfastError)
+        -> [Bool]
     /// Sends one chunk; returns when that node has it fsynced. Several may be in flight.
     func send(_ upload: UploadID, ordinal: Int, id: ChunkID, bytes: ByteBuffer) async throws(HoldfastError)
     /// The ordinals of those of the upload's `count` chunks that no version has.

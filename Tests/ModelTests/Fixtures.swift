@@ -141,7 +141,9 @@ final class MemoryPlane: UploadPlane, ChunkSource {
         }
     }
 
-    func have(_ upload: UploadID, firstOrdinal: Int, count: Int) async throws(HoldfastError) -> [Bool] {
+    func have(_ upload: UploadID, firstOrdinal: Int, count: Int, checksFiles: Bool) async throws(HoldfastError)
+        -> [Bool]
+    {
         try state.withLock { (state) throws(HoldfastError) in
             try state.requireOpen(upload)
             return (firstOrdinal..<(firstOrdinal + count)).map { ordinal in

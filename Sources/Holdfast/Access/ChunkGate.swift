@@ -111,12 +111,14 @@ struct ChunkGate: Sendable {
         if rights.isUnlimited { return await parts.chunks.answer(request, deadline: deadline) }
         do throws(HoldfastError) {
             switch request {
-            case .have(let id, let first, let count, _):
+            case .have(let id, let first, let count, _, let checksFiles):
                 guard let upload = try await ownUpload(id) else { throw ChunkFault.noUpload(id) }
                 let listed = try await chunks(of: upload, from: first, limit: count).filter {
                     $0.ordinal - first < count
                 }
-                return try await bitmap(of: listed.map { (Int($0.ordinal - first), $0.id) }, count: count, for: id)
+                return try await bitmap(
+                    of: listed.map { (Int($0.ordinal - first), $0.id) }, count: count, for: id, checksFiles: checksFiles
+                )
             case .locate(let ids): return try await bitmap(of: Array(zip(0..., ids)), count: ids.count, for: nil)
             case .suspect(let id):
                 return try await known([id]).isEmpty ? .done : await parts.chunks.answer(request, deadline: deadline)
@@ -131,11 +133,14 @@ struct ChunkGate: Sendable {
     }
 
     /// Sets the bits of the chunks that the sender may know and this node has. It looks for no other files.
-    private func bitmap(of asked: [(place: Int, id: ChunkID)], count: Int, for upload: UploadID?)
+    private func bitmap(
+        of asked: [(place: Int, id: ChunkID)], count: Int, for upload: UploadID?, checksFiles: Bool = false
+    )
         async throws(HoldfastError) -> ChunkAnswer
     {
         let known = try await known(asked.map(\.id))
-        return try await parts.chunks.have(asked.filter { known.contains($0.id) }, count: count, for: upload)
+        return try await parts.chunks.have(
+            asked.filter { known.contains($0.id) }, count: count, for: upload, checksFiles: checksFiles)
     }
 
     // MARK: Pushing

@@ -151,20 +151,32 @@ struct RoutedUploads: UploadPlane {
     }
 
     /// The ordinals of the chunks that the node lacks. It asks in batches, because a node checks its copies only for those.
-    func lacking(in upload: UploadID, count: Int) async throws(HoldfastError) -> [Int] {
+    func lacking(in upload: UploadID, count: Int, checksFiles: Bool = false) async throws(HoldfastError) -> [Int] {
         var ordinals: [Int] = []
         for first in stride(from: 0, to: count, by: ModelLimits.batchChunksMax) {
             let present = try await have(
-                upload, firstOrdinal: first, count: min(count - first, ModelLimits.batchChunksMax))
+                upload, firstOrdinal: first, count: min(count - first, ModelLimits.batchChunksMax),
+                checksFiles: checksFiles)
             ordinals += present.indices.filter { !present[$0] }.map { first + $0 }
         }
         return ordinals
     }
 
-    func have(_ upload: UploadID, firstOrdinal: Int, count: Int) async throws(HoldfastError) -> [Bool] {
-        let request = ChunkRequest.have(upload, first: UInt64(firstOrdinal), count: count, appliedAtLeast: 0)
-        let payload = try await router.send(
-            .chunkMessage, ByteBuffer(bytes: request.encoded()), to: .uploads, deadline: store.deadline, in: history)
+    func have(_ upload: UploadID, firstOrdinal: Int, count: Int, checksFiles: Bool = false) async throws(HoldfastError)
+        -> [Bool]
+    {
+        let request = ChunkRequest.have(
+            upload, first: UInt64(firstOrdinal), count: count, appliedAtLeast: 0, checksFiles: checksFiles)
+        let payload: ByteBuffer
+        do throws(HoldfastError) {
+            payload = try await router.send(
+                .chunkMessage, ByteBuffer(bytes: request.encoded()), to: .uploads, deadline: store.deadline, in: history
+            )
+        } catch {
+            // Nodes of 0.2.0 and earlier do not know this request, and call it malformed.
+            guard checksFiles, error.code == .invalidArgument else { throw error }
+            return try await have(upload, firstOrdinal: firstOrdinal, count: count, checksFiles: false)
+        }
         let answer = try ChunkAnswer.decode(payload)
         switch answer {
         case .bitmap(let bitmap): return (0..<count).map { $0 < bitmap.count && bitmap[$0] }

@@ -10,7 +10,9 @@ private struct TakenVersion: UploadPlane {
     func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64) -> UploadOpening { .published }
     func abort(_ upload: UploadID) {}
     func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID]) {}
-    func have(_ upload: UploadID, firstOrdinal: Int, count: Int) -> [Bool] { Array(repeating: true, count: count) }
+    func have(_ upload: UploadID, firstOrdinal: Int, count: Int, checksFiles: Bool) -> [Bool] {
+        Array(repeating: true, count: count)
+    }
     func newChunks(_ upload: UploadID, count: Int) -> [Int] { [] }
     func send(_ upload: UploadID, ordinal: Int, id: ChunkID, bytes: ByteBuffer) {}
 

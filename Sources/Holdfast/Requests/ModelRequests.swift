@@ -153,7 +153,7 @@ enum ModelRequests {
         } catch {
             throw HoldfastError(error, "chunk message")
         }
-        if case .have(_, _, _, appliedAtLeast: 0) = request {
+        if case .have(_, _, _, appliedAtLeast: 0, _) = request {
             // A client cannot say which index its upload has: this node reads on from what the leader has committed now.
             try await call.parts.replica.barrier(deadline: call.deadline)
             // A standby knows uploads too, but what it holds does not count for a publish.

@@ -81,10 +81,10 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
     }
 
     /// Which of these chunks the node has that takes the bytes.
-    func have(firstOrdinal: Int, count: Int) async throws(HoldfastError) -> [Bool] {
+    func have(firstOrdinal: Int, count: Int, checksFiles: Bool = false) async throws(HoldfastError) -> [Bool] {
         let present = try await step { () throws(HoldfastError) in
             if isPublished { return [Bool](repeating: true, count: count) }  // Keeps (3).
-            return try await plane.have(id, firstOrdinal: firstOrdinal, count: count)
+            return try await plane.have(id, firstOrdinal: firstOrdinal, count: count, checksFiles: checksFiles)
         }
         guard present.count == count else {
             throw HoldfastError(.incompatible, "The node answered for \(present.count) chunks instead of \(count).")

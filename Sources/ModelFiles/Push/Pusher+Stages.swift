@@ -159,6 +159,11 @@ extension Pusher {
         while let hashed = try await queue.next() {
             chunks[hashed.file].append(hashed.chunk)
             if let ordinal = ledger.enter(hashed.chunk.id, at: hashed.place) {
+                // The node checks its files only for a batch whose bytes the push has. A copy must not read the model.
+                if let last = batch.last, (last.hashed.buffer == nil) != (hashed.buffer == nil) {
+                    try await announce(batch, into: next)
+                    (batch, batchBytes) = ([], 0)
+                }
                 batch.append((ordinal, hashed))
             } else if let buffer = hashed.buffer {
                 buffers.give(buffer)  // Keeps (2).
@@ -185,7 +190,9 @@ extension Pusher {
         let bases = base.map {
             ChunkBases(name: $0.model.name, version: $0.model.version, ids: batch.map { $0.hashed.base ?? .zero })
         }
-        let present = try await announce(batch.map(\.hashed.chunk.id), firstOrdinal: first.ordinal, bases: bases)
+        let present = try await announce(
+            batch.map(\.hashed.chunk.id), firstOrdinal: first.ordinal, bases: bases,
+            checksFiles: first.hashed.buffer != nil)
         for ((ordinal, hashed), isPresent) in zip(batch, present) {
             if isPresent { ledger.known(ordinal) }
             guard let buffer = hashed.buffer else { continue }
@@ -198,9 +205,11 @@ extension Pusher {
     }
 
     /// Adds IDs to the upload, then asks which of them are at the node: keeps (1).
-    func announce(_ ids: [ChunkID], firstOrdinal: Int, bases: ChunkBases? = nil) async throws(HoldfastError) -> [Bool] {
+    func announce(_ ids: [ChunkID], firstOrdinal: Int, bases: ChunkBases? = nil, checksFiles: Bool = true)
+        async throws(HoldfastError) -> [Bool]
+    {
         try await upload.add(firstOrdinal: firstOrdinal, ids: ids, bases: bases)
-        return try await upload.have(firstOrdinal: firstOrdinal, count: ids.count)
+        return try await upload.have(firstOrdinal: firstOrdinal, count: ids.count, checksFiles: checksFiles)
     }
 
     private func send(_ queue: ChunkQueue<Unsent>) async throws(HoldfastError) -> Outcome {
@@ -239,7 +248,7 @@ extension Pusher {
             } catch {
                 guard error.code == .notFound, attempt < ModelLimits.sendAttemptsMax + upload.moves else { throw error }
             }
-            if try await upload.have(firstOrdinal: ordinal, count: 1) == [true] {
+            if try await upload.have(firstOrdinal: ordinal, count: 1, checksFiles: true) == [true] {
                 return ledger.known(ordinal)
             }
         }

@@ -59,6 +59,26 @@ def test_a_damaged_or_missing_base_costs_a_member_only_bytes(world):
     all_nodes_hold(site, weights)
 
 
+@pytest.mark.parametrize("is_limited", [False, True])
+def test_a_push_replaces_a_chunk_that_is_damaged_on_every_node(world, is_limited):
+    """Nobody has noticed the damage. The limited token may not know the chunk, so it sends its bytes anyway."""
+    site, weights = world.site(3), Weights(world, 5)
+    model = weights.save()
+    site("model", "push", "m", model)
+    all_nodes_hold(site, weights)
+    for node in site.nodes:
+        damage(weights.chunk_file(node, 2))
+    token = new_token(site, "team", "publisher", "--models", "team/*") if is_limited else site.token
+    site("model", "push", "team/m", model, HOLDFAST_TOKEN=token)
+
+    def is_mended(node):
+        with contextlib.suppress(FileNotFoundError):  # The node has put it into the quarantine.
+            return weights.chunk_file(node, 2).read_bytes() == weights.tensors[2]
+    expect(any(map(is_mended, site.nodes)), "no node has the chunk after the push")
+    until("every node had the chunk", lambda: all(map(is_mended, site.nodes)), 60)
+    same(site.pull("team/m"), files_in(model), "the files are")
+
+
 def test_a_wrong_number_of_threads_is_refused(world):
     site = world.site()
     for value in ("0", "65", "many", "2.5"):

@@ -189,7 +189,9 @@ extension Store {
         let unnumbered = ModelReference(name: target.name)
         return try await uploading(chunks.map(\.hash), to: unnumbered, bytes: version.bytes, notes: version.notes) {
             (plane, upload) throws(HoldfastError) in
-            let lacking = try await plane.lacking(in: upload, count: chunks.count).map { (chunks[$0], $0) }
+            let lacking = try await plane.lacking(in: upload, count: chunks.count, checksFiles: true).map {
+                (chunks[$0], $0)
+            }
             try await restoration.copy(lacking) { (chunk, bytes) throws(HoldfastError) in
                 try await plane.send(upload, ordinal: chunk.place, id: chunk.reference.hash, bytes: bytes)
             }
