@@ -5,11 +5,14 @@ from __future__ import annotations
 import fcntl
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 from ._child import Path, absolute
 from ._errors import Incompatible, InvalidArgument, NoSuchTensor
 from ._safetensors import Array, MappedFile
+
+if TYPE_CHECKING:
+    import torch
 
 
 class Hold:
@@ -74,6 +77,17 @@ class Model(Mapping[str, Array]):
             raise NoSuchTensor(f"{self.reference} has no tensor '{name}' in "
                                + (f"'{file}'." if file is not None else "its safetensors files."))
         return files[found[0][0]].tensor(name, found[0][1])
+
+    def state_dict(self) -> dict[str, torch.Tensor]:
+        """All tensors for PyTorch, under the same keys. `module.load_state_dict()` takes the result.
+
+        They share the memory of the mapped files until you write to them. A write changes neither a file nor the
+        result of another call. A tensor is copied only if it is unaligned, or if a later pull has replaced its file.
+        """
+        files = self._files()
+        private = {path: file.private() for path, file in files.items()}
+        return {key: private[path].torch_tensor(name, files[path].table[name])
+                for key, (path, name) in self._keys().items()}
 
     def close(self) -> None:
         """Lets go of the files. Views that exist stay valid."""

@@ -7,16 +7,19 @@ import json
 import math
 import mmap
 import os
-import sys
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import ml_dtypes
 import numpy as np
 from numpy.typing import NDArray
 
+from . import _torch
 from ._errors import Corrupted, Incompatible, InvalidArgument
+
+if TYPE_CHECKING:
+    import torch
 
 Array = NDArray[Any]
 
@@ -27,6 +30,10 @@ _TYPES: dict[str, np.dtype[Any]] = {name: np.dtype(kind) for name, kind in dict[
 ).items()}
 # NumPy and PyTorch give their types the same names, whatever the order of the bytes.
 _NAMES = {kind.name: name for name, kind in _TYPES.items()}
+# One element of this type of PyTorch is a byte with two values of F4. The shape in a file counts the values.
+_F4_PAIRS = "float4_e2m1fn_x2"
+# Without it, Linux refuses a writable mapping that is larger than the memory. Python names it only from 3.13 on.
+_MAP_NORESERVE = 0x4000
 _HEADER_BYTES_MAX = 100_000_000
 
 
@@ -42,18 +49,31 @@ class MappedFile(mmap.mmap):
 
     path: str
     hold: object
+    status: os.stat_result
 
     @classmethod
-    def open(cls, path: str, hold: object) -> MappedFile:
+    def open(cls, path: str, hold: object, *, is_private: bool = False) -> MappedFile:
+        """A private mapping can be written. The system then copies the written pages, and the file stays as it is."""
         descriptor = os.open(path, os.O_RDONLY)
         try:
-            file = cls(descriptor, 0, access=mmap.ACCESS_READ)
+            if is_private:
+                file = cls(descriptor, 0, mmap.MAP_PRIVATE | _MAP_NORESERVE, mmap.PROT_READ | mmap.PROT_WRITE)
+            else:
+                file = cls(descriptor, 0, access=mmap.ACCESS_READ)
+            file.path, file.hold, file.status = path, hold, os.fstat(descriptor)
         except ValueError:
             raise Corrupted(f"'{path}' is empty.") from None
         finally:
             os.close(descriptor)
-        file.path, file.hold = path, hold
         return file
+
+    def private(self) -> MappedFile:
+        """A private mapping of the same file. If a later pull has replaced or removed the file, this mapping itself."""
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError, Corrupted):
+            file = self.open(self.path, self.hold, is_private=True)
+            if os.path.samestat(file.status, self.status):
+                return file
+        return self
 
     @cached_property
     def data_start(self) -> int:
@@ -90,51 +110,62 @@ class MappedFile(mmap.mmap):
         except (LookupError, TypeError, ValueError):
             raise Corrupted(f"The tensor '{name}' in '{self.path}' is damaged or cut off.") from None
 
+    def torch_tensor(self, name: str, entry: Any) -> torch.Tensor:
+        """A tensor of PyTorch. It shares the memory of a private mapping, unless it is unaligned there."""
+        if isinstance(entry, dict) and entry.get("dtype") == "F4":
+            shape = entry.get("shape")
+            if not shape or shape[-1] % 2:
+                raise Incompatible(f"The F4 tensor '{name}' has an odd last dimension, but PyTorch needs pairs.")
+            pairs = self.tensor(name, {**entry, "dtype": "U8", "shape": [*shape[:-1], shape[-1] // 2]})
+            return _torch.from_array(name, pairs, _F4_PAIRS)
+        array = self.tensor(name, entry)
+        return _torch.from_array(name, array, array.dtype.name)
+
 
 def write(tensors: Mapping[str, Any], path: str) -> None:
     """Writes arrays and PyTorch's tensors. At most one of them is copied at a time."""
     if not tensors:
         raise InvalidArgument("The dict has no arrays, so there is nothing to push.")
-    torch = sys.modules.get("torch")
-    header: dict[str, Any] = {}
-    items = []
-    for name, value in tensors.items():
-        if not isinstance(name, str) or name == "__metadata__":
-            raise InvalidArgument(f"{name!r} cannot be the name of a tensor.")
-        if torch and isinstance(value, torch.Tensor):
-            header["__metadata__"] = {"format": "pt"}  # transformers asks for it.
-            kind = str(value.dtype).removeprefix("torch.")
-        else:
-            try:
-                value = np.asarray(value)
-            except (TypeError, ValueError) as error:
-                raise InvalidArgument(f"The value of '{name}' is not an array: {error}") from None
-            kind = value.dtype.name
-        if kind not in _NAMES:
-            raise InvalidArgument(f"The tensor '{name}' has the type {kind}, which safetensors does not have.")
-        items.append((name, _NAMES[kind], value))
+    items = [(name, *_typed(name, value)) for name, value in tensors.items()]
     # Wide types come first, so that every tensor is aligned. The order of the dict does not change the version's root.
-    items.sort(key=lambda item: (-_TYPES[item[1]].itemsize, item[0]))
+    items.sort(key=lambda item: (-item[2].itemsize, item[0]))
+    header: dict[str, Any] = {}
+    if any(_torch.is_tensor(value) for *_, value in items):
+        header["__metadata__"] = {"format": "pt"}  # transformers asks for it.
     end = 0
-    for name, dtype, value in items:
-        begin, end = end, end + math.prod(value.shape) * _TYPES[dtype].itemsize
-        header[name] = {"dtype": dtype, "shape": list(value.shape), "data_offsets": [begin, end]}
+    for name, dtype, stored, value in items:
+        begin, end = end, end + math.prod(value.shape) * stored.itemsize
+        shape = [*value.shape[:-1], 2 * value.shape[-1]] if dtype == "F4" else list(value.shape)
+        header[name] = {"dtype": dtype, "shape": shape, "data_offsets": [begin, end]}
     text = json.dumps(header, separators=(",", ":")).encode()
     text += b" " * (-len(text) % 8)
     with open(path, "wb") as file:
         file.write(len(text).to_bytes(8, "little") + text)
-        for name, dtype, value in items:
-            if not isinstance(value, np.ndarray):
-                value = _from_torch(name, value, _TYPES[dtype])
-            file.write(np.ascontiguousarray(value, _TYPES[dtype]).reshape(-1).view(np.uint8).data)
+        for name, _, stored, value in items:
+            if _torch.is_tensor(value):
+                value = _torch.to_integers(name, value).view(stored)
+            file.write(np.ascontiguousarray(value, stored).reshape(-1).view(np.uint8).data)
 
 
-def _from_torch(name: str, tensor: Any, dtype: np.dtype[Any]) -> Array:
-    torch = sys.modules["torch"]
-    # PyTorch cannot hand BF16 and FP8 to NumPy, so the elements go as integers of the same size.
-    integers = {1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64}[dtype.itemsize]
-    try:
-        array: Array = tensor.detach().cpu().to_dense().resolve_conj().resolve_neg().view(integers).numpy()
-    except (RuntimeError, TypeError) as error:
-        raise InvalidArgument(f"The tensor '{name}' cannot be read: {error}") from None
-    return array.view(dtype)
+def _typed(name: object, value: Any) -> tuple[str, np.dtype[Any], Any]:
+    """The type of a value in a header, the type of its stored elements, and the value as an array or a tensor."""
+    if not isinstance(name, str) or name == "__metadata__":
+        raise InvalidArgument(f"{name!r} cannot be the name of a tensor.")
+    if isinstance(value, Mapping) or hasattr(value, "state_dict"):
+        raise InvalidArgument(f"The value of '{name}' has the type {type(value).__name__}, and is no array. Push the "
+                              "module or its state_dict() alone. Save other state, such as an optimizer's, with "
+                              "torch.save(), and name that file in the argument files.")
+    if _torch.is_tensor(value):
+        kind = str(value.dtype).removeprefix("torch.")
+        if kind == _F4_PAIRS and value.shape:
+            return "F4", _TYPES["U8"], value
+    else:
+        try:
+            value = np.asarray(value)
+        except (TypeError, ValueError, RuntimeError) as error:
+            raise InvalidArgument(f"The value of '{name}' is not an array: {error}") from None
+        kind = value.dtype.name
+    if kind not in _NAMES:
+        raise InvalidArgument(f"The tensor '{name}' has the type {kind}, which safetensors does not have. Convert it, "
+                              "or save it to a file and name that in the argument files.")
+    return _NAMES[kind], _TYPES[_NAMES[kind]], value

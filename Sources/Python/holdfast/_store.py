@@ -6,22 +6,25 @@ import base64
 import builtins
 import contextlib
 import dataclasses
-import errno
 import operator
-import tempfile
+import os
 import weakref
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Literal, Union
+from typing import TYPE_CHECKING, Any, Literal, Union
 
 from . import _safetensors
 from ._child import Document, Path, Variables, absolute, option, run
-from ._errors import Error, InvalidArgument, NotFound, PermissionDenied, ResourceExhausted, log, plain
+from ._errors import InvalidArgument, NotFound, PermissionDenied, log, plain
 from ._follow import Directory, Following
 from ._model import Model
 from ._pipe import Pipe
 from ._progress import Bar
 from ._records import AliasMove, Entry, Follower, Serving, TensorInfo, Version, version_from
+from ._staging import Files, staged
 from ._watch import Watch
+
+if TYPE_CHECKING:
+    import torch
 
 Data = Union[str, bytes, bytearray, memoryview]
 # NAME, NAME@VERSION or NAME@ALIAS. A name alone means its latest version.
@@ -44,39 +47,38 @@ class Store:
 
     # Models
 
-    def push(self, name: str, source: Path | Mapping[str, Any], *, labels: Mapping[str, object] | None = None,
-             message: str | None = None, include: Sequence[str] = (), exclude: Sequence[str] = (),
-             base: Reference | None = None, keep: int | None = None, now: bool = False,
+    def push(self, name: str, source: Path | Mapping[str, Any] | torch.nn.Module, *, files: Files = (),
+             labels: Mapping[str, object] | None = None, message: str | None = None, include: Sequence[str] = (),
+             exclude: Sequence[str] = (), base: Reference | None = None, keep: int | None = None, now: bool = False,
              progress: bool | None = None) -> Version:
-        """Publishes a directory, a file, or a dict of arrays as NAME@VERSION, or as the next version of NAME.
+        """Publishes a directory, a file, a dict of arrays or a module as NAME@VERSION, or as the next version of NAME.
 
-        A dict may have NumPy's arrays and PyTorch's tensors. It becomes model.safetensors, by way of a temporary file.
-        Only bytes that the store lacks are sent. If nothing has changed, the result is the version that exists.
-        `include` and `exclude` are patterns for the files of a directory, such as "*.bin".
+        A dict may have NumPy's arrays and PyTorch's tensors, and a module of PyTorch stands for its state_dict(). They
+        become model.safetensors, by way of a temporary file. `files` adds others: a list of paths, or a dict from
+        names to paths or bytes. Only bytes that the store lacks are sent. If nothing has changed, the result is the
+        version that exists. `include` and `exclude` are patterns for the files of a directory, such as "*.bin", or
+        else for the names of tensors.
 
         A standby gets the new version as its difference to the newest one of NAME, or to `base`, such as the model
         that a fine-tune began with. With `keep`, all but the newest so many versions are then deleted, except those
         with an alias. Their bytes are freed after a day, or at once with `now`.
         """
-        if isinstance(source, Mapping):
-            with tempfile.TemporaryDirectory(prefix="holdfast-") as folder:
-                try:
-                    _safetensors.write(source, f"{folder}/model.safetensors")
-                except OSError as error:
-                    kind = ResourceExhausted if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG) else Error
-                    raise kind(f"The arrays cannot be written to '{folder}': {error.strerror}. Set TMPDIR to another "
-                               "directory.") from error
+        include, exclude = _listed(include), _listed(exclude)
+        if not isinstance(source, (str, bytes, os.PathLike)):
+            with staged(source, files, include, exclude) as folder:
                 return self.push(name, folder, labels=labels, message=message, base=base, keep=keep, now=now,
                                  progress=progress)
+        if files:
+            raise InvalidArgument("The argument files goes with a dict or a module. Put the files into the directory.")
+        path = absolute(os.fsdecode(source))
         texts = {key: str(value) for key, value in (labels or {}).items()}
         if any("=" in key for key in texts):
             raise InvalidArgument("The key of a label cannot have '='.")
         options = option("message", message) + option("label", *(f"{key}={text}" for key, text in texts.items()))
         options += option("base", base and _text(base)) + option("keep", keep) + ["--now"] * now
-        for word, patterns in (("include", include), ("exclude", exclude)):
-            options += option(word, *([patterns] if isinstance(patterns, str) else patterns))
+        options += option("include", *include) + option("exclude", *exclude)
         with Bar(f"push {name}", progress) as bar:
-            row = self._run("model push", options, name, absolute(source), is_write=True, on_progress=bar.update)
+            row = self._run("model push", options, name, path, is_write=True, on_progress=bar.update)
         for warning in row["warnings"]:
             is_note = warning["kind"] in ("leftOut", "noTensorTable")
             (log.info if is_note else log.warning)("%s", plain(warning["message"]))
@@ -253,6 +255,10 @@ class Store:
 
 def _text(reference: Reference) -> str:
     return reference.reference if isinstance(reference, Version) else reference
+
+
+def _listed(texts: Sequence[str]) -> builtins.list[str]:
+    return [texts] if isinstance(texts, str) else list(texts)
 
 
 def _word(name: str, version: str | int | Version) -> str:

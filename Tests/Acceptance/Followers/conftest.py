@@ -6,7 +6,7 @@ from harness.clients import CACHE, Missing, find
 from harness.paths import REPOSITORY
 
 # These programs run in another Python.
-collect_ignore = ["python_users.py"]
+collect_ignore = ["python_trainers.py", "python_users.py"]
 
 
 @pytest.fixture(autouse=True)

@@ -1,4 +1,4 @@
-"""The Python package, from outside. The programs that use it are in python_users.py.
+"""The Python package, from outside. The programs that use it are in python_users.py and python_trainers.py.
 
 The short form leaves out PyTorch: its import alone takes seconds.
 """
@@ -20,6 +20,7 @@ from harness.waits import until
 from .following import PATIENCE, environment_of, python
 
 USERS = pathlib.Path(__file__).with_name("python_users.py")
+TRAINERS = USERS.with_name("python_trainers.py")
 EXAMPLE = """
     import holdfast, numpy, sys
     class engine:
@@ -33,9 +34,9 @@ EXAMPLE = """
 """
 
 
-def run(store, name, *arguments, **variables):
-    """Runs a program of python_users.py to its end."""
-    words = [find("arrays/python"), USERS, name, *arguments]
+def run(store, name, *arguments, script=USERS, **variables):
+    """Runs a program of the script to its end."""
+    words = [find("arrays/python"), script, name, *arguments]
     return Client(store.world, words, environment_of(store, **variables)).end()
 
 
@@ -88,11 +89,17 @@ def test_python_keeps_every_kind_of_array(world):
     run(Local(world), "arrays")
 
 
+def test_python_pushes_files_with_tensors_and_ignores_no_argument(world):
+    """Patterns select tensors, and a push that cannot take its arguments publishes nothing."""
+    run(Local(world), "arguments", script=TRAINERS, TMPDIR=world.work)
+
+
 @pytest.mark.long
-def test_python_pushes_the_tensors_of_pytorch(world):
-    """BF16, FP8, gradients, strides and shared storage arrive as safetensors reads them."""
+@pytest.mark.parametrize("name", ["tensors", "modules", "recipe"])
+def test_python_round_trips_with_pytorch(world, name):
+    """Every type comes back, writable and without a copy. A pushed module loads, also with `from_pretrained`."""
     packages = next(find("torch/python").parents[1].glob("lib/*/site-packages"))
-    run(Local(world), "pytorch", packages)
+    run(Local(world), name, packages, script=TRAINERS)
 
 
 def test_python_takes_odd_names_and_says_what_is_wrong(world):

@@ -171,24 +171,6 @@ def arrays():
     assert store.tensor("tiny", "token_embd.weight").shape == (259, 32)
 
 
-def pytorch(packages):
-    sys.path.append(packages)
-    sys.pycache_prefix = None  # PyTorch has its compiled files beside its sources.
-    import safetensors.torch
-    import torch
-    grid = torch.arange(12.0).reshape(3, 4)
-    pushed = {"gradient": torch.nn.Parameter(grid), "columns": grid.T, "row": grid[1, ::2], "scalar": torch.tensor(3),
-              "bf16": grid.bfloat16().T, "fp8": grid.to(torch.float8_e4m3fn), "flags": grid > 5,
-              "empty": torch.zeros(0, 2), "conjugate": (grid * 1j).conj(), "sparse": grid.to_sparse()}
-    store = holdfast.open("store")
-    store.pull(store.push("torch", pushed), "torch")
-    for name, found in safetensors.torch.load_file("torch/model.safetensors").items():
-        assert (found.dtype, found.tolist()) == (pushed[name].dtype, pushed.pop(name).to_dense().tolist()), name
-    assert not pushed
-    with raises(holdfast.InvalidArgument, "'w'"):
-        store.push("torch", {"w": torch.zeros(2, device="meta")})
-
-
 def everyday():
     logged, store = warnings(), holdfast.open(pathlib.Path("~/-a store"))
     folder = pathlib.Path("-odd $HOME 'é'")

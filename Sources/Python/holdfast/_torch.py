@@ -1,0 +1,63 @@
+"""Converts between PyTorch's objects and NumPy's arrays. PyTorch stays optional, so it is imported late."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from ._errors import Incompatible, InvalidArgument
+
+if TYPE_CHECKING:
+    import torch
+
+# PyTorch cannot exchange BF16 and FP8 with NumPy, so all elements go as integers of the same size.
+_INTEGERS = {1: "uint8", 2: "int16", 4: "int32", 8: "int64"}
+
+
+def is_tensor(value: object) -> bool:
+    """Whether this is a tensor of PyTorch."""
+    return (library := sys.modules.get("torch")) is not None and isinstance(value, library.Tensor)
+
+
+def is_module(value: object) -> bool:
+    """Whether this is a module of PyTorch."""
+    return (library := sys.modules.get("torch")) is not None and isinstance(value, library.nn.Module)
+
+
+def state_of(module: torch.nn.Module) -> dict[str, Any]:
+    """The parameters and buffers, under the names that they have without DistributedDataParallel and torch.compile."""
+    import torch
+    inner = getattr(module, "_orig_mod", module)
+    if isinstance(inner, (torch.nn.parallel.DistributedDataParallel, torch.nn.DataParallel)):
+        return state_of(inner.module)
+    return {".".join(part for part in name.split(".") if part != "_orig_mod"): value
+            for name, value in module.state_dict().items()}
+
+
+def to_integers(name: str, tensor: torch.Tensor) -> NDArray[Any]:
+    """The bits of each element. A dense tensor in the machine's memory is not copied."""
+    import torch
+    if hasattr(tensor, "full_tensor"):
+        raise InvalidArgument(f"The tensor '{name}' is sharded across ranks. Call its full_tensor() on every rank, and "
+                              "push the results from one rank.")
+    integers = getattr(torch, _INTEGERS[tensor.element_size()])
+    try:
+        array: NDArray[Any] = tensor.detach().cpu().to_dense().resolve_conj().resolve_neg().view(integers).numpy()
+    except (RuntimeError, TypeError) as error:
+        raise InvalidArgument(f"The tensor '{name}' cannot be read: {error}") from None
+    return array
+
+
+def from_array(name: str, array: NDArray[Any], kind: str) -> torch.Tensor:
+    """A tensor of PyTorch's type `kind` with these bits. It copies the array only if that is unaligned or read-only."""
+    try:
+        import torch
+    except ImportError as error:
+        raise Incompatible(f"PyTorch cannot be imported: {error}. Install it, or use model[name] for NumPy.") from error
+    if not hasattr(torch, kind):
+        raise Incompatible(f"The tensor '{name}' has the type {kind}, which PyTorch {torch.__version__} does not have.")
+    integers = np.require(array.view(_INTEGERS[array.itemsize]), requirements=["ALIGNED", "WRITEABLE"])
+    return torch.from_numpy(integers).view(getattr(torch, kind))
