@@ -8,6 +8,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import io
 import json
@@ -101,6 +102,27 @@ class Child:
             raise Error(f"The program has printed something that is not JSON: {bytes(line[:80])!r}") from None
         return document
 
+    async def await_line(self) -> None:
+        """Returns when `receive` need not wait. A cancellation loses no output."""
+        loop, is_readable = asyncio.get_running_loop(), asyncio.Event()
+        files = [self._output, self._errors]
+        for file in files:
+            loop.add_reader(file, is_readable.set)
+        try:
+            while b"\n" not in self._unread:
+                await is_readable.wait()
+                is_readable.clear()
+                ready = dict(self._poll.poll(0))
+                if self._errors.fileno() in ready:
+                    self._take_errors()
+                if self._output.fileno() in ready:
+                    if not (more := self._output.read(1 << 16)):
+                        return
+                    self._unread += more
+        finally:
+            for file in files:
+                loop.remove_reader(file)
+
     def receive_into(self, room: memoryview) -> bool:
         """Fills `room` with output. False means that the child has ended first."""
         done = min(len(self._unread), len(room))
@@ -141,8 +163,11 @@ class Child:
 
     def _wait_for_output(self) -> None:
         while self._errors.fileno() in dict(self._poll.poll()):
-            if not self._read_errors():
-                self._poll.unregister(self._errors)
+            self._take_errors()
+
+    def _take_errors(self) -> None:
+        if not self._read_errors():
+            self._poll.unregister(self._errors)
 
     def _read_errors(self) -> bool:
         more = self._errors.read(1 << 16)

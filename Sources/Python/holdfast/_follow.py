@@ -6,6 +6,7 @@ lock is free. A thread does this, so the directory stays in step while the calle
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import fcntl
 import json
@@ -14,7 +15,7 @@ import re
 import threading
 import time
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 
 from ._child import Child, Document, Variables, option
 from ._errors import Conflict, Error, InvalidArgument, Unavailable, error_from, log, plain
@@ -72,17 +73,43 @@ def _parts(reference: str) -> list[str]:
     return [*re.split("[@:]", reference, maxsplit=1), "latest"][:2]
 
 
+class _Changes(threading.Condition):
+    """A condition that tasks of asyncio can wait for too."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._tasks: dict[asyncio.Event, asyncio.AbstractEventLoop] = {}
+
+    def notify_all(self) -> None:
+        super().notify_all()
+        for event, loop in self._tasks.items():
+            if not loop.is_closed():
+                loop.call_soon_threadsafe(event.set)
+
+    @contextlib.contextmanager
+    def event(self) -> Iterator[asyncio.Event]:
+        """An event of the running loop, which each notification sets."""
+        event = asyncio.Event()
+        with self:
+            self._tasks[event] = asyncio.get_running_loop()
+        try:
+            yield event
+        finally:
+            with self:
+                del self._tasks[event]
+
+
 class _Keeper:
     """The thread of one Following in one process. `changed` guards all that it shares with the caller."""
 
-    def __init__(self, directory: Directory, variables: Variables) -> None:
+    def __init__(self, directory: Directory, variables: Variables, is_stale: bool) -> None:
         self.process = os.getpid()
-        self.changed = threading.Condition()
+        self.changed = _Changes()
         self.current: Document | None = None
         self.progress: Document | None = None
         self.error: BaseException | None = None
         self.is_stopped = False
-        self._directory, self._variables = directory, variables
+        self._directory, self._variables, self._is_stale = directory, variables, is_stale
         self._child: Child | None = None
         self._had_version, self._warning, self._pause = False, "", _LOOK_SECONDS
         threading.Thread(target=self._run, name="holdfast-follow", daemon=True).start()
@@ -134,8 +161,9 @@ class _Keeper:
             if self.is_stopped:
                 return
             child = self._child = Child(
-                ["model", "follow", "--until-end-of-input", *option("layout", directory.layout), "--",
-                 directory.reference, directory.path], self._variables, ends_itself=True)
+                ["model", "follow", "--until-end-of-input", *option("layout", directory.layout),
+                 *["--stale"] * self._is_stale, "--", directory.reference, directory.path],
+                self._variables, ends_itself=True)
         try:
             for event in iter(child.receive, None):
                 if event["event"] in ("ready", "switched"):
@@ -179,17 +207,18 @@ class _Keeper:
             return self.changed.wait_for(lambda: self.is_stopped, seconds)
 
 
-class Following(Iterator[Model]):
+class Following(Iterator[Model], AsyncIterator[Model]):
     """Yields the version in force, and then each new one. A caller that is slow skips to the newest.
 
     It follows until it is closed or dropped. Any thread may close it, which ends the loop of the thread that waits.
+    With `async for`, a cancelled wait loses no version.
     """
 
-    def __init__(self, directory: Directory, variables: Variables, progress: bool | None) -> None:
+    def __init__(self, directory: Directory, variables: Variables, progress: bool | None, is_stale: bool) -> None:
         """Use Store.follow() to get one."""
         self._directory, self._variables, self._progress = directory, variables, progress
         self._yielded: Document | None = None
-        self._is_closed = False
+        self._is_stale, self._is_closed = is_stale, False
         self._begin()
 
     def __next__(self) -> Model:
@@ -198,24 +227,25 @@ class Following(Iterator[Model]):
             raise StopIteration
         return model
 
+    async def __anext__(self) -> Model:
+        if keeper := self._own_keeper():
+            with self._bar() as bar, keeper.changed.event() as changed:
+                while not keeper.is_stopped:
+                    changed.clear()
+                    if model := self._take(keeper, bar):
+                        return model
+                    await changed.wait()
+        raise StopAsyncIteration
+
     def poll(self, timeout: float | None = 0) -> Model | None:
         """The next version. None if there is none within `timeout` seconds, or if this is closed."""
-        if self._is_closed:
+        if not (keeper := self._own_keeper()):
             return None
-        if self._keeper.process != os.getpid():
-            self._begin()
-        keeper = self._keeper
         deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
-        with Bar(f"follow {self._directory.reference}", self._progress) as bar, keeper.changed:
+        with self._bar() as bar, keeper.changed:
             while not keeper.is_stopped:
-                if keeper.error:
-                    self._is_closed = True
-                    raise keeper.error
-                if (current := keeper.current) and current != self._yielded and (model := self._hold(current)):
-                    self._yielded = current
+                if model := self._take(keeper, bar):
                     return model
-                if keeper.progress:
-                    bar.update(keeper.progress)
                 if (left := deadline - time.monotonic()) <= 0:
                     break
                 keeper.changed.wait(min(left, 1))
@@ -233,8 +263,32 @@ class Following(Iterator[Model]):
         self.close()
 
     def _begin(self) -> None:
-        self._keeper = _Keeper(self._directory, self._variables)
+        self._keeper = _Keeper(self._directory, self._variables, self._is_stale)
         self._stop: Callable[[], object] = weakref.finalize(self, self._keeper.stop)
+
+    def _own_keeper(self) -> _Keeper | None:
+        """The thread of this process, which begins anew after a fork. None if this is closed."""
+        if self._is_closed:
+            return None
+        if self._keeper.process != os.getpid():
+            self._begin()
+        return self._keeper
+
+    def _bar(self) -> Bar:
+        return Bar(f"follow {self._directory.reference}", self._progress)
+
+    def _take(self, keeper: _Keeper, bar: Bar) -> Model | None:
+        """The version in force, unless it was the last one yielded."""
+        with keeper.changed:
+            if keeper.error:
+                self._is_closed = True
+                raise keeper.error
+            if (current := keeper.current) and current != self._yielded and (model := self._hold(current)):
+                self._yielded = current
+                return model
+            if keeper.progress:
+                bar.update(keeper.progress)
+        return None
 
     @staticmethod
     def _hold(current: Document) -> Model | None:

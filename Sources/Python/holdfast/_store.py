@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal, Union
 
 from . import _safetensors
 from ._child import Document, Path, Variables, absolute, option, run
-from ._errors import InvalidArgument, NotFound, PermissionDenied, log, plain
+from ._errors import Error, InvalidArgument, NotFound, PermissionDenied, log, plain
 from ._follow import Directory, Following
 from ._model import Model
 from ._pipe import Pipe
@@ -35,7 +35,8 @@ class Store:
     """A cluster or a store in a directory. Get one from connect() or open().
 
     Threads may share it, and it survives a fork. A pickled Store includes its token, unless that is in a file or a
-    login. Where a method has `progress`, None draws a bar in a terminal or a notebook, and nowhere else.
+    login. Where a method has `progress`, None draws a bar in a terminal or a notebook, and nowhere else. A `stale`
+    read takes what one node has, also at a standby. It needs no quorum, but its answer may be old.
     """
 
     def __init__(self, variables: Variables) -> None:
@@ -94,42 +95,37 @@ class Store:
         return version
 
     def pull(self, reference: Reference, directory: Path, *, files: Sequence[str] = (), force: bool = False,
-             progress: bool | None = None) -> Model:
+             stale: bool = False, progress: bool | None = None) -> Model:
         """Updates a directory to a version, or only these `files`. With `force`, it also replaces edited files."""
-        path, version = absolute(directory), self.resolve(reference)
-        options = option("file", *([files] if isinstance(files, str) else files)) + ["--force"] * force
+        path, version = absolute(directory), self.resolve(reference, stale=stale)
+        options = option("file", *_listed(files)) + ["--force"] * force + ["--stale"] * stale
         with Bar(f"pull {version.reference}", progress) as bar:
             row = self._run("model pull", [*options, "--cached"], version.reference, path, on_progress=bar.update)
         return Model(path, version.name, version.version, version.root, files=[file["path"] for file in row["files"]])
 
     def follow(self, reference: Reference, directory: Path, *, layout: Literal["plain", "hf", "triton"] = "plain",
-               progress: bool | None = None) -> Following:
+               stale: bool = False, progress: bool | None = None) -> Following:
         """Keeps a directory in step with NAME@ALIAS, and yields each version when all its files are there.
 
         Many processes can follow the same name in one directory, and share one copy. If the directory has a version,
         this works with the cluster down. Errors are raised until the first version is there. Later ones are logged,
-        and following goes on.
+        and following goes on. With `stale`, it follows a standby without asking the primary.
         """
         self._require_open()
         place = Directory(_text(reference), absolute(directory), layout)
         if not place.current(place.state()):
-            try:
-                self.resolve(reference)  # The follower would wait for a mistyped alias.
-            except NotFound as error:
-                aliases = {"latest"}.union(*(version.aliases for version in self.versions(place.name)))
-                raise NotFound(f"{place.name} has no alias or version '{place.alias}'. Its aliases are: "
-                               f"{', '.join(sorted(aliases))}.") from error
-        following = Following(place, self._variables, progress)
+            self._require_target(place, stale)
+        following = Following(place, self._variables, progress, stale)
         self._streams.append(weakref.ref(following, self._streams.remove))
         return following
 
-    def resolve(self, reference: Reference) -> Version:
+    def resolve(self, reference: Reference, *, stale: bool = False) -> Version:
         """The version that a reference names now."""
-        return version_from(self._run("model show", [], _text(reference)))
+        return version_from(self._run("model show", ["--stale"] * stale, _text(reference)))
 
-    def versions(self, name: str | None = None) -> builtins.list[Version]:
+    def versions(self, name: str | None = None, *, stale: bool = False) -> builtins.list[Version]:
         """The versions of a model, oldest first, or those of all models. An unknown name raises NotFound."""
-        rows = self._run("model list", [], *([] if name is None else [name]))["models"]
+        rows = self._run("model list", ["--stale"] * stale, *([] if name is None else [name]))["models"]
         return sorted(map(version_from, rows), key=lambda version: (version.name, version.revision))
 
     def delete_version(self, name: str, version: str | int | Version, *, force: bool = False) -> None:
@@ -174,7 +170,7 @@ class Store:
     # Keys
 
     def get(self, key: Data, *, stale: bool = False) -> Entry | None:
-        """Reads a key. A `stale` read needs no quorum, but its answer may be old."""
+        """Reads a key."""
         row = self._ask({"op": "get", "key": _encoded(key), "consistency": "stale" if stale else None})["entry"]
         return _entry(row) if row else None
 
@@ -241,6 +237,20 @@ class Store:
     def _require_open(self) -> None:
         if self._is_closed:
             raise InvalidArgument("The store is closed.")
+
+    def _require_target(self, place: Directory, stale: bool) -> None:
+        """Raises for a mistyped name or alias, for which the follower would wait."""
+        if not stale:
+            # A follower needs no primary if the node has the version. Otherwise the up-to-date read says what is wrong.
+            with contextlib.suppress(Error):
+                self.resolve(place.reference, stale=True)
+                return
+        try:
+            self.resolve(place.reference, stale=stale)
+        except NotFound as error:
+            aliases = {"latest"}.union(*(version.aliases for version in self.versions(place.name, stale=stale)))
+            raise NotFound(f"{place.name} has no alias or version '{place.alias}'. Its aliases are: "
+                           f"{', '.join(sorted(aliases))}.") from error
 
     def _run(self, verb: str, options: Sequence[str], *arguments: str, is_write: bool = False,
              on_progress: Callable[[Document], None] | None = None) -> Document:

@@ -13,6 +13,7 @@ import pytest
 from harness.checks import expect, same
 from harness.clients import find
 from harness.commands import Client, new_token
+from harness.pairs import await_standby, follow
 from harness.sites import Local
 from harness.small_models import gguf, safetensors
 from harness.waits import until
@@ -100,6 +101,21 @@ def test_python_round_trips_with_pytorch(world, name):
     """Every type comes back, writable and without a copy. A pushed module loads, also with `from_pretrained`."""
     packages = next(find("torch/python").parents[1].glob("lib/*/site-packages"))
     run(Local(world), name, packages, script=TRAINERS)
+
+
+def test_python_follows_and_watches_in_asyncio(world):
+    """A wait blocks no other task, a cancellation loses nothing, and Ctrl-C ends the process."""
+    run(world.site(), "tasks")
+
+
+def test_python_reads_at_a_standby_whose_primary_is_down(world):
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    python(primary, 'import holdfast; s = holdfast.connect(); s.set_alias("m", "prod", s.push("m", {"w": [7]}))').end()
+    standby.token = primary.token
+    await_standby(primary, standby)
+    primary.nodes[0].kill()
+    run(standby, "standby")
 
 
 def test_python_takes_odd_names_and_says_what_is_wrong(world):

@@ -1,5 +1,6 @@
 """Programs that use the Python package. python_package.py runs each in a process of its own, and in an empty folder."""
 
+import asyncio
 import concurrent.futures
 import contextlib
 import fcntl
@@ -384,6 +385,66 @@ def workers():
     file.write_bytes(file.read_bytes()[:-8] + bytes(8))
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
         assert list(pool.map(lambda _: next(store.follow("m@prod", "models"))["w"][-1], range(3))) == [5] * 3
+
+
+def standby():
+    store = holdfast.connect()
+    assert store.resolve("m@prod", stale=True) == store.versions("m", stale=True)[0]
+    assert store.pull("m@prod", "pulled", stale=True)["w"][0] == 7
+    for stale in (False, True):
+        with store.follow("m@prod", f"followed-{stale}", stale=stale) as following:
+            assert next(following)["w"][0] == 7
+            assert len(children("--stale")) == stale
+    with raises(holdfast.NotFound, "Its aliases are: latest, prod."):
+        store.follow("m@prdo", "mistyped", stale=True)
+
+
+def tasks():
+    store = holdfast.connect()
+    publish(store, 1)
+
+    async def impatiently(stream):
+        """The next item, after many waits that were cancelled."""
+        while True:
+            task = asyncio.ensure_future(stream.__anext__())
+            await asyncio.wait([task], timeout=0.002)
+            task.cancel()
+            with contextlib.suppress(asyncio.CancelledError):
+                return await task
+
+    async def collect(stream):
+        return [each async for each in stream]
+
+    async def main():
+        following, watch = store.follow("m@prod", "models"), store.watch("k")
+        assert (await impatiently(following)).version == "1"
+        # Both wait while this task goes on.
+        waiting = asyncio.gather(following.__anext__(), impatiently(watch))
+        await asyncio.to_thread(publish, store, 2)
+        values = [bytes([number]) * 100_000 * (number % 3) for number in range(12)]
+        await asyncio.to_thread(lambda: [store.put("k", value) for value in values])
+        model, first = await waiting
+        assert (model["w"][0], first.value) == (2, values[0])
+        for number, value in enumerate(values[1:]):
+            if number == 5:
+                kill("watch")
+            assert (await impatiently(watch)).value == value
+        with raises(holdfast.Conflict, "m@prod"):
+            await store.follow("m@1", "models").__anext__()
+        rests = asyncio.gather(collect(following), collect(watch))
+        await asyncio.to_thread(lambda: (following.close(), watch.close()))
+        assert await rests == [[], []]
+
+    async def interrupted():
+        following = store.follow("m@prod", "models")
+        await following.__anext__()
+        asyncio.get_running_loop().call_soon(os.kill, os.getpid(), signal.SIGINT)
+        await asyncio.gather(collect(following), collect(store.watch("k")))
+
+    asyncio.run(asyncio.wait_for(main(), PATIENCE))
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    with raises(KeyboardInterrupt):
+        asyncio.run(interrupted())
 
 
 def failover():
