@@ -119,7 +119,7 @@ struct PullPlan: Sendable {
             right[Array(file.path.utf8)] = fetched[Array(file.path.utf8)]
             try staging.move(staging.name(of: file), to: name, in: directory, replacing: replacing)
         }
-        try root.syncFolders(of: removed + wanted.map(\.path))  // Keeps (3) in a power failure.
+        try root.syncFolders(of: both.entries.map(\.path))  // Keeps (3) in a power failure.
         guard try PullRecord.read(in: root) == both else { throw Staging.disturbed(root.path) }
         if after != both { try after.write(in: root, through: staging) }
     }
@@ -145,6 +145,17 @@ struct PullPlan: Sendable {
                 try await match(identity, among: [PullRecord.Entry(file)]) != nil
             else { throw Staging.disturbed("\(root.path)/\(file.path)") }
         }
+    }
+
+    /// Fsyncs those of `files` that were there already, and their folders. An earlier pull may have stopped before its
+    /// last fsync, or the user may just have copied them.
+    func syncKept(_ files: [Manifest.File]) async throws(HoldfastError) {
+        let kept = files.map(\.path).filter { seen[Array($0.utf8)] == nil }
+        guard !kept.isEmpty else { return }
+        try await forEach(kept, window: ModelLimits.diskJobsMax) { [root] (path) throws(HoldfastError) in
+            try await WorkThreads.models.run { () throws(HoldfastError) in try root.syncFile(at: path) }
+        }
+        try await WorkThreads.models.run { [root] () throws(HoldfastError) in try root.syncFolders(of: kept) }
     }
 
     // MARK: Planning

@@ -53,10 +53,12 @@ package struct Puller: Sendable {
             local.pair(with: manifest)
             let meter = TransferMeter(totalBytes: bytes, progress: progress)
             meter.add(plan.wanted.reduce(bytes) { $0 - $1.bytes }, wasPresent: true)
-            try await Puller(
+            let done = try await Puller(
                 chunks: chunks, manifest: manifest, meter: meter, direct: bypassesCache ? DirectWriter() : nil
             )
-            .update(root, by: plan, reusing: local, isWhole: paths.isEmpty).confirm(files)
+            .update(root, by: plan, reusing: local, isWhole: paths.isEmpty)
+            try await done.confirm(files)
+            try await done.syncKept(files)
             var result = PullResult(
                 model: model, files: described, written: plan.wanted.map(\.path), removed: plan.removed)
             result.wireBytes = chunks.wire.bytes

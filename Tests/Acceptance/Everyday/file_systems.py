@@ -6,7 +6,7 @@ import signal
 
 from harness.checks import expect, same
 from harness.commands import Command
-from harness.folders import files_in
+from harness.folders import files_in, write_files
 from harness.links import Link
 from harness.waits import until
 
@@ -111,6 +111,18 @@ def test_pulls_into_one_directory_never_report_a_mix(world):
     injected(world, [NO_LOCKS, NO_LINKS], "model", "pull", "m@2", target, HOLDFAST_TOKEN=site.token,
              HOLDFAST_ENDPOINT=site.nodes[0].endpoint).end()
     same(files_in(target), versions[2], "without locks the files are")
+
+
+def test_a_pull_fsyncs_the_files_and_folders_that_it_finds(world):
+    """An earlier pull may have stopped before its last fsync. A file system without any fsync is no failure."""
+    local, target = ("--local", world.path("store")), world.path("pulled")
+    world("model", "push", "m", write_files(world.path("model"), {"a": b"1", "sub/b": b"2"}), *local)
+    world("model", "pull", "m", target, *local)
+    for path in (target, target / "a", target / "sub", target / "sub/b"):
+        for error, status in (("EIO", "failure"), ("EINVAL", 0)):
+            options = ["-Df", "-o", world.path("trace"), "-P", path, "--trace=fsync", f"--inject=fsync:error={error}"]
+            words = ["strace", "--seccomp-bpf", *options, world.program, "model", "pull", "m", target, *local]
+            Command(world, words, world.environment).end(status)
 
 
 def test_a_pull_can_fall_back_to_a_stale_answer(world):
