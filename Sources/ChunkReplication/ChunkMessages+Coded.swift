@@ -11,21 +11,21 @@ extension ChunkRequest: Coded {
         case ensure = 4
         case locate = 5
         case suspect = 6
-        case check = 7
+        case haveUnchecked = 7
     }
 
     /// Who may send the request with these bytes.
     package static func access(to encoded: some Collection<UInt8>) -> Access {
         switch encoded.dropFirst().first.flatMap(Tag.init) {
         case .receipt, .announce, .ensure: .members
-        case .have, .check, .locate, .suspect, nil: .clients
+        case .have, .haveUnchecked, .locate, .suspect, nil: .clients
         }
     }
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .have(let upload, let first, let count, let index, let checksFiles):
-            writer.byte((checksFiles ? Tag.check : Tag.have).rawValue)
+            writer.byte((checksFiles ? Tag.have : Tag.haveUnchecked).rawValue)
             writer.identifier(upload)
             writer.varint(first)
             writer.varint(count)
@@ -63,14 +63,14 @@ extension ChunkRequest: Coded {
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> ChunkRequest {
         let tag = try reader.byte()
         switch Tag(rawValue: tag) {
-        case .have, .check:
+        case .have, .haveUnchecked:
             let upload = try reader.identifier()
             let first = try reader.ordinal()
             let count = try reader.varint()
             guard count <= UInt64(ChunkLimits.haveMax) else { throw .invalid(what: "number of chunks asked for") }
             return .have(
                 upload, first: first, count: Int(count), appliedAtLeast: try reader.varint(),
-                checksFiles: tag == Tag.check.rawValue)
+                checksFiles: tag == Tag.have.rawValue)
         case .receipt:
             return .receipt(try reader.identifier(), appliedAtLeast: try reader.varint())
         case .announce:

@@ -6,8 +6,9 @@ package import ReplicaCore
 package enum ChunkRequest: Sendable, Hashable {
     /// Which chunks of an open upload from `first` on are here, fsynced? Answer: a bitmap.
     ///
-    /// A sender that has the bytes sets `checksFiles`. The node then reads its files, and reports a damaged one as absent.
-    case have(UploadID, first: UInt64, count: Int, appliedAtLeast: LogIndex, checksFiles: Bool = false)
+    /// With `checksFiles`, the node first reads its files, and reports a damaged one as absent. That is of no use to a
+    /// sender without the bytes.
+    case have(UploadID, first: UInt64, count: Int, appliedAtLeast: LogIndex, checksFiles: Bool = true)
     /// Is every chunk that the open upload names here, fsynced? Answer: a receipt.
     case receipt(UploadID, appliedAtLeast: LogIndex)
     /// The holder has these chunks of the upload. No answer.

@@ -196,7 +196,7 @@ package final class NodeChunks: Sendable {
     }
 
     /// Reads each file once before an upload relies on it. A damaged one goes to the quarantine, so that the sender's bytes
-    /// can replace it. The other members then check their copies too.
+    /// can replace it. The other members check their copies at once, so that their receipts count no damaged one.
     private func checkFiles(of ids: [ChunkID], for id: UploadID) async throws(HoldfastError) {
         guard let open = commands.openUploads.first(where: { $0.id == id }) else { return }
         let upload = ChunkSurvey.Version(upload: open.id, number: open.number)
@@ -211,7 +211,7 @@ package final class NodeChunks: Sendable {
             let isWhole = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.verify(id) }
             if !isWhole {
                 await watch.lost(id)
-                fetcher.askOthersToCheck(id)
+                await fetcher.awaitOthersChecks(of: id)
             }
             keeper.tried.withLock { _ = $0[upload, default: []].insert(id.word0) }
         }

@@ -173,9 +173,9 @@ struct RoutedUploads: UploadPlane {
                 .chunkMessage, ByteBuffer(bytes: request.encoded()), to: .uploads, deadline: store.deadline, in: history
             )
         } catch {
-            // Nodes of 0.2.0 and earlier do not know this request, and call it malformed.
-            guard checksFiles, error.code == .invalidArgument else { throw error }
-            return try await have(upload, firstOrdinal: firstOrdinal, count: count, checksFiles: false)
+            // Nodes of 0.2.0 and earlier know only the plain request, and call the other one malformed.
+            guard !checksFiles, error.code == .invalidArgument else { throw error }
+            return try await have(upload, firstOrdinal: firstOrdinal, count: count, checksFiles: true)
         }
         let answer = try ChunkAnswer.decode(payload)
         switch answer {

@@ -74,7 +74,7 @@ def test_a_push_replaces_a_chunk_that_is_damaged_on_every_node(world, is_limited
     def is_mended(node):
         with contextlib.suppress(FileNotFoundError):  # The node has put it into the quarantine.
             return weights.chunk_file(node, 2).read_bytes() == weights.tensors[2]
-    expect(any(map(is_mended, site.nodes)), "no node has the chunk after the push")
+    expect(sum(map(is_mended, site.nodes)) >= 2, "no quorum has the chunk after the push")
     until("every node had the chunk", lambda: all(map(is_mended, site.nodes)), 60)
     same(site.pull("team/m"), files_in(model), "the files are")
 

@@ -10,7 +10,7 @@ import Testing
 
     private static let requests: [ChunkRequest] = [
         .have(upload, first: 3, count: 65_536, appliedAtLeast: .max),
-        .have(upload, first: 0, count: 256, appliedAtLeast: 0, checksFiles: true),
+        .have(upload, first: 0, count: 256, appliedAtLeast: 0, checksFiles: false),
         .receipt(upload, appliedAtLeast: 12),
         .announce(upload, ranges: [0..<1, 5..<70_000], holder: 3),
         .announce(upload, ranges: [], holder: 1),
