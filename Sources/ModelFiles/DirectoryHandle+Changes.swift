@@ -21,15 +21,6 @@ extension DirectoryHandle {
         try sync()
     }
 
-    /// Makes a file below this directory durable, as far as the file system can. A read-only one may have no fsync.
-    func syncFile(at path: String) throws(HoldfastError) {
-        let (above, name) = try parent(of: path)
-        let file = try above.file(name, flags: O_RDONLY)
-        guard fsync(file.descriptor) == 0 || errno == EINVAL || errno == ENOTSUP else {
-            throw fileError("write", file.path, errno)
-        }
-    }
-
     /// The directory `name`; nil if something else, or nothing, has that name.
     func existing(_ name: String) throws(HoldfastError) -> DirectoryHandle? {
         try status(name).map(Self.isDirectory) == true ? directory(name) : nil

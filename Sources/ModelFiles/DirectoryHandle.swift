@@ -31,8 +31,13 @@ package final class DirectoryHandle: Sendable {
         for part in path.split(separator: "/", omittingEmptySubsequences: true) {
             made += made.isEmpty || made.hasSuffix("/") ? String(part) : "/\(part)"
             if mkdir(made, 0o777) == 0 {
-                // A parent that may be written but not read cannot be opened, and so not fsynced.
-                try (try? DirectoryHandle(path: made + "/.."))?.sync()
+                do throws(HoldfastError) {
+                    // A parent that may be written but not read cannot be opened, and so not fsynced.
+                    try (try? DirectoryHandle(path: made + "/.."))?.sync()
+                } catch {
+                    _ = rmdir(made)  // Otherwise the next attempt would skip the fsync.
+                    throw error
+                }
             } else if errno != EEXIST {
                 let number = errno
                 // A parent that exists may refuse with another number (a read-only root).

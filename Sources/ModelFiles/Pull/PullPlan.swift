@@ -147,14 +147,10 @@ struct PullPlan: Sendable {
         }
     }
 
-    /// Fsyncs those of `files` that were there already, and their folders. An earlier pull may have stopped before its
-    /// last fsync, or the user may just have copied them.
-    func syncKept(_ files: [Manifest.File]) async throws(HoldfastError) {
+    /// Fsyncs the folders of the files that were there already. An earlier pull may have stopped before it did that.
+    func syncKeptFolders(of files: [Manifest.File]) async throws(HoldfastError) {
         let kept = files.map(\.path).filter { seen[Array($0.utf8)] == nil }
         guard !kept.isEmpty else { return }
-        try await forEach(kept, window: ModelLimits.diskJobsMax) { [root] (path) throws(HoldfastError) in
-            try await WorkThreads.models.run { () throws(HoldfastError) in try root.syncFile(at: path) }
-        }
         try await WorkThreads.models.run { [root] () throws(HoldfastError) in try root.syncFolders(of: kept) }
     }
 

@@ -58,7 +58,7 @@ package struct Puller: Sendable {
             )
             .update(root, by: plan, reusing: local, isWhole: paths.isEmpty)
             try await done.confirm(files)
-            try await done.syncKept(files)
+            try await done.syncKeptFolders(of: files)
             var result = PullResult(
                 model: model, files: described, written: plan.wanted.map(\.path), removed: plan.removed)
             result.wireBytes = chunks.wire.bytes

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from harness.checks import expect
-from harness.folders import files_in
+from harness.folders import files_in, write_files
 
 
 def run(*words): subprocess.run(list(map(str, words)), check=True)
@@ -47,3 +47,12 @@ def test_a_repeated_pull_writes_what_a_failed_fsync_has_lost(world, verb, option
     site("model", verb, "m@1", target, option)
     volume.forget_cache()
     expect(files_in(target / place) == files, "the disk has other bytes than were pulled")
+
+
+def test_a_repeated_pull_accepts_no_copy_that_the_disk_has_lost(world):
+    """The user has copied the files, and only the first pull hears of the error."""
+    site, volume = world.site(), ThinVolume(world)
+    target = write_files(volume.path / "model", site.publish("m@1", files=1, size=18 << 20))
+    site("model", "pull", "m@1", target, status="failure")
+    volume.grow()
+    site("model", "pull", "m@1", target, status="failure")
