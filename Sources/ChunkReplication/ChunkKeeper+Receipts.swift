@@ -1,5 +1,6 @@
 internal import HoldfastBase
 internal import ReplicaCore
+internal import Synchronization
 
 // This node's reports on the chunks of open uploads. The node looks at every file each time, because a file that was
 // there a moment ago may be gone.
@@ -19,7 +20,15 @@ extension ChunkKeeper {
     /// here now.
     func receipt(of upload: UploadID) async throws(HoldfastError) -> UploadReceipt {
         guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
-        let number = try await readers.run { () throws(HoldfastError) in try self.number(ofOpen: upload) }
+        let number = try await readers.run { () throws(HoldfastError) in
+            let number = try self.number(ofOpen: upload)
+            // A suspected file counts only after its check, however slow the disk is.
+            for id in self.suspected.withLock({ $0 }) {
+                let isNamed = try self.rows { rows in try ModelReader.upload(number: number, names: [id], rows: rows) }
+                if isNamed { _ = try self.verify(id) }
+            }
+            return number
+        }
         // Quotas count these bytes, so they must not depend on the node's form.
         let (named, missing, bytes) = try await count(
             ChunkSurvey.Version(upload: upload, number: number), since: nil, isRaw: true)

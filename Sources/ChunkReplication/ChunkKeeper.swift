@@ -50,6 +50,8 @@ package final class ChunkKeeper: Sendable {
     /// For each open upload, the random numbers of the objects that the bucket has given whole. It also has the first
     /// words of the chunks whose files the node has checked.
     let tried = Mutex<[ChunkSurvey.Version: Set<UInt64>]>([:])
+    /// The chunks that somebody has reported as damaged, until `verify` has read them.
+    let suspected = Mutex<Set<ChunkID>>([])
 
     init(
         store: ChunkStore, commands: any CommandPlane, writers: Int, readers: Int,
@@ -421,6 +423,7 @@ package final class ChunkKeeper: Sendable {
         } catch {
             throw ChunkFault.store(error)
         }
+        suspected.withLock { _ = $0.remove(id) }
         switch verdict {
         case .whole: return true
         case .missing: return false

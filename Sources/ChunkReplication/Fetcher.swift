@@ -170,21 +170,12 @@ package final class Fetcher: Sendable {
     /// Each other member reads the chunk from its disk, or else from the bucket.
     package func askOthersToCheck(_ id: ChunkID) { for member in others { peers.tell(member, .suspect(id)) } }
 
-    /// The same, but it waits for the members that answer in time.
+    /// The same, but it gives the message time to arrive.
     func awaitOthersChecks(of id: ChunkID) async {
-        let asked = others.filter { !isResting($0) }
-        await forEach(asked, window: asked.count) { node in
-            do throws(HoldfastError) {
-                _ = try await self.peers.ask(node, .suspect(id), deadline: .now() + ChunkLimits.suspectWait)
-            } catch {
-                self.rest(node)
-                self.logger.warning(
-                    "A member did not check its copy of a damaged chunk.",
-                    metadata: ["chunk": "\(id)", "peer": "\(node)"])
-            }
+        await forEach(others, window: others.count) { node in
+            // A slow member need not answer. Once it has the message, its receipts wait for the check.
+            _ = try? await self.peers.ask(node, .suspect(id), deadline: .now() + ChunkLimits.askWait)
         }
-        // A member that does not answer now may still get the message.
-        for member in others where !asked.contains(member) { peers.tell(member, .suspect(id)) }
     }
 
     /// Those of the chunks that this disk or a peer's has.

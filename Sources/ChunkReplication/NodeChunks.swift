@@ -307,6 +307,7 @@ package final class NodeChunks: Sendable {
     }
 
     func check(_ id: ChunkID) async {
+        keeper.suspected.withLock { _ = $0.insert(id) }
         do throws(HoldfastError) {
             _ = try await verify(id)
         } catch {

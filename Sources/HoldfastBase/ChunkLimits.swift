@@ -81,8 +81,6 @@ package enum ChunkLimits {
     package static let appliedWait = TimeAmount.seconds(5)
     /// How long a peer may take to answer a chunk message that needs no work.
     package static let askWait = TimeAmount.seconds(3)
-    /// How long a push waits for a member to read a chunk that may be damaged. A bad sector is slow.
-    package static let suspectWait = TimeAmount.seconds(10)
     /// How long a peer may take to look for the files of so many chunks. One look takes some microseconds, and more if
     /// the disk must be read.
     package static func receiptWait(chunks: UInt64) -> TimeAmount {

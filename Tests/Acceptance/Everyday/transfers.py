@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import os
 import signal
+import subprocess
 from collections import Counter
 
 import pytest
@@ -32,6 +33,13 @@ def all_nodes_hold(site, weights):
     for node in site.nodes:
         for number, tensor in enumerate(weights.tensors):
             expect(weights.chunk_file(node, number).read_bytes() == tensor, f"{node} has a wrong tensor {number}")
+
+
+def has_tensor(node, weights, number):
+    try:
+        return weights.chunk_file(node, number).read_bytes() == weights.tensors[number]
+    except FileNotFoundError:  # The node has put it into the quarantine.
+        return False
 
 
 def test_the_members_of_both_sites_get_a_step_as_deltas(world):
@@ -70,13 +78,28 @@ def test_a_push_replaces_a_chunk_that_is_damaged_on_every_node(world, is_limited
         damage(weights.chunk_file(node, 2))
     token = new_token(site, "team", "publisher", "--models", "team/*") if is_limited else site.token
     site("model", "push", "team/m", model, HOLDFAST_TOKEN=token)
-
-    def is_mended(node):
-        with contextlib.suppress(FileNotFoundError):  # The node has put it into the quarantine.
-            return weights.chunk_file(node, 2).read_bytes() == weights.tensors[2]
-    expect(sum(map(is_mended, site.nodes)) >= 2, "no quorum has the chunk after the push")
-    until("every node had the chunk", lambda: all(map(is_mended, site.nodes)), 60)
+    expect(sum(has_tensor(node, weights, 2) for node in site.nodes) >= 2, "no quorum has the chunk after the push")
+    until("every node had the chunk", lambda: all(has_tensor(node, weights, 2) for node in site.nodes), 60)
     same(site.pull("team/m"), files_in(model), "the files are")
+
+
+def test_no_member_vouches_for_a_chunk_that_it_is_still_checking(world):
+    """Two members take longer to read their damaged copies than the third one waits for them."""
+    if os.geteuid():
+        pytest.skip("only root may trace a running node")
+    site, weights = world.site(3), Weights(world, 5)
+    model, first = weights.save(), site.leader()
+    site("model", "push", "m", model)
+    all_nodes_hold(site, weights)
+    for node in site.nodes:
+        file = weights.chunk_file(node, 2)
+        damage(file)
+        if node is not first:
+            slowing = ["-P", file, "--trace=pread64", "--inject=pread64:delay_enter=600ms", "-o", world.path("trace")]
+            tracer = world.spawn(["strace", "-f", "-p", str(node.process.pid), *slowing], stderr=subprocess.PIPE)
+            expect(b"attached" in tracer.stderr.readline(), f"strace cannot slow {node} down")
+    site("model", "push", "n", model, "--timeout", 60, HOLDFAST_ENDPOINT=first.endpoint)
+    expect(sum(has_tensor(node, weights, 2) for node in site.nodes) >= 2, "no quorum has the chunk after the push")
 
 
 def test_a_wrong_number_of_threads_is_refused(world):
