@@ -1,5 +1,6 @@
 internal import Glibc
 package import ReplicaCore
+internal import Synchronization
 
 /// The file of a chunk, opened for reading.
 package struct ChunkFile: ~Copyable {
@@ -105,18 +106,37 @@ extension ChunkStore {
 
     /// Reads a chunk and compares its digest with its name. A wrong one is moved to the quarantine, never deleted.
     package func verify(_ id: ChunkID) throws(ChunkError) -> ChunkVerdict {
-        let isPacked: Bool
+        // A read can be slow. Meanwhile, another check may move the file, and a writer may bring a good one.
+        if let verdict = try verifyOnce(id) { return verdict }
+        return try verifyOnce(id) ?? .missing
+    }
+
+    /// Nil if the file is damaged, but has lost its name during the read.
+    private func verifyOnce(_ id: ChunkID) throws(ChunkError) -> ChunkVerdict? {
         do throws(ChunkError) {
             let chunk = try open(id)
-            if try digest(of: chunk) == id { return .whole }
-            isPacked = chunk.isPacked
+            return try digest(of: chunk) == id ? .whole : try quarantine(chunk, as: id)
         } catch {
             if error.cause == .missing { return .missing }
             throw error
         }
-        do {
-            let name = id.hex + (isPacked ? Self.packedSuffix : "")
-            return try putAside(path(of: id, isPacked: isPacked), as: name).map { .corrupted(movedTo: $0) } ?? .missing
+    }
+
+    /// Moves exactly this file. It is still open, so no other file has its inode number. Keeps (8).
+    private func quarantine(_ chunk: borrowing ChunkFile, as id: ChunkID) throws(ChunkError) -> ChunkVerdict? {
+        let (path, descriptor) = (path(of: id, isPacked: chunk.isPacked), chunk.file.descriptor)
+        let name = id.hex + (chunk.isPacked ? Self.packedSuffix : "")
+        do throws(FileError) {
+            return try hasDurableTree.withLock { (_) throws(FileError) -> ChunkVerdict? in
+                var (read, named) = (stat(), stat())
+                guard fstat(descriptor, &read) == 0, stat(path, &named) == 0 else {
+                    let error = FileError.now("look at", path)
+                    if error.isMissing || error.number == ESTALE { return nil }
+                    throw error
+                }
+                guard read.st_dev == named.st_dev, read.st_ino == named.st_ino else { return nil }
+                return try putAside(path, as: name).map { .corrupted(movedTo: $0) }
+            }
         } catch {
             throw ChunkError(.damagedInPlace, error.sentence(doing: "move a damaged part of a model to the quarantine"))
         }

@@ -92,12 +92,12 @@ extension ChunkStore {
     /// Gives a written file its name, whatever has that name now. Keeps (6).
     fileprivate func name(_ temporary: String, _ id: ChunkID, isPacked: Bool) throws(FileError) {
         let path = path(of: id, isPacked: isPacked)
-        do throws(FileError) {
-            try FileTree.rename(temporary, to: path)
-        } catch {
-            guard error.isInTheWay else { throw error }
-            // One at a time: another thread may just have named the same chunk.
-            try hasDurableTree.withLock { (_) throws(FileError) in
+        // Keeps (8). Linux also lets only one rename between directories run at a time.
+        try hasDurableTree.withLock { (_) throws(FileError) in
+            do throws(FileError) {
+                try FileTree.rename(temporary, to: path)
+            } catch {
+                guard error.isInTheWay else { throw error }
                 if FileTree.isDirectory(path) { _ = try putAside(path, as: id.hex) }
                 try FileTree.rename(temporary, to: path)
             }

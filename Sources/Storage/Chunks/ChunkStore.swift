@@ -24,6 +24,7 @@ package import ReplicaCore
 ///    counts as durable before the directories are durable.
 /// 6. Only a plain file is a chunk. What else has a chunk's name is put aside when the chunk is written.
 /// 7. A chunk may have both files. When it changes its form, the new file is durable before the old one goes.
+/// 8. A check moves only the file that it has read into the quarantine, and never one that has replaced it.
 ///
 /// Any thread may call any function, also for the same chunk: the last rename wins, and the bytes are the same.
 package final class ChunkStore: Sendable {
@@ -33,8 +34,8 @@ package final class ChunkStore: Sendable {
     private let isEncrypted: Bool
     let unconfirmed = Mutex<Set<ChunkID>>([])
     private let temporaryNumber = Atomic<UInt64>(0)
-    /// False while directories are being made, and after that failed. Whoever puts aside what
-    /// others laid here holds the lock.
+    /// False while directories are being made, and after that failed. Whoever names a chunk's file, or puts
+    /// something aside, holds the lock.
     let hasDurableTree = Mutex(false)
 
     static let incomingName = "incoming"

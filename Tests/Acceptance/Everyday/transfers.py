@@ -13,6 +13,7 @@ from harness.checks import expect, same
 from harness.commands import Command, new_token
 from harness.folders import files_in
 from harness.links import Link
+from harness.node import stop
 from harness.pairs import await_standby, follow
 from harness.small_models import folder
 from harness.waits import until
@@ -40,6 +41,15 @@ def has_tensor(node, weights, number):
         return weights.chunk_file(node, number).read_bytes() == weights.tensors[number]
     except FileNotFoundError:  # The node has put it into the quarantine.
         return False
+
+
+def slow_down(world, node, *files):
+    """A check of a tensor's file takes about six seconds, as with a bad sector."""
+    if os.geteuid():
+        pytest.skip("only root may trace a running node")
+    options = [*(f"--trace-path={file}" for file in files), "--trace=pread64", "--inject=pread64:delay_enter=600ms"]
+    words = ["strace", "-f", "-o", world.path("trace"), "-p", str(node.process.pid), *options]
+    expect(b"attached" in world.spawn(words, stderr=subprocess.PIPE).stderr.readline(), f"strace cannot trace {node}")
 
 
 def test_the_members_of_both_sites_get_a_step_as_deltas(world):
@@ -85,21 +95,29 @@ def test_a_push_replaces_a_chunk_that_is_damaged_on_every_node(world, is_limited
 
 def test_no_member_vouches_for_a_chunk_that_it_is_still_checking(world):
     """Two members take longer to read their damaged copies than the third one waits for them."""
-    if os.geteuid():
-        pytest.skip("only root may trace a running node")
     site, weights = world.site(3), Weights(world, 5)
     model, first = weights.save(), site.leader()
     site("model", "push", "m", model)
     all_nodes_hold(site, weights)
     for node in site.nodes:
-        file = weights.chunk_file(node, 2)
-        damage(file)
+        damage(weights.chunk_file(node, 2))
         if node is not first:
-            slowing = ["-P", file, "--trace=pread64", "--inject=pread64:delay_enter=600ms", "-o", world.path("trace")]
-            tracer = world.spawn(["strace", "-f", "-p", str(node.process.pid), *slowing], stderr=subprocess.PIPE)
-            expect(b"attached" in tracer.stderr.readline(), f"strace cannot slow {node} down")
+            slow_down(world, node, weights.chunk_file(node, 2))
     site("model", "push", "n", model, "--timeout", 60, HOLDFAST_ENDPOINT=first.endpoint)
     expect(sum(has_tensor(node, weights, 2) for node in site.nodes) >= 2, "no quorum has the chunk after the push")
+
+
+def test_a_slow_check_leaves_the_file_that_has_replaced_the_damaged_one(world):
+    """The client repeats its question. That starts a second check, which ends after the push has sent the chunk."""
+    site, weights = world.site(), Weights(world, 5)
+    model, node = weights.save(), site.nodes[0]
+    site("model", "push", "m", model)
+    file = weights.chunk_file(node, 2)
+    damage(file)
+    slow_down(world, node, file, node.directory / "quarantine" / f"{file.parent.name}{file.name}.0")
+    site("model", "push", "n", model, "--timeout", 60)
+    stop([node], 60)  # It ends its checks first.
+    expect(has_tensor(node, weights, 2), "the node has lost the chunk")
 
 
 def test_a_wrong_number_of_threads_is_refused(world):
