@@ -90,6 +90,8 @@ package final class NodeChunks: Sendable {
         if output.hasFreed || !output.models.isEmpty || output.compacted != nil || !output.uploads.isEmpty {
             mayHaveFreed.store(true, ordering: .relaxed)
         }
+        // The last attempt may have checked its chunks a day ago.
+        for case .resumed(let id) in output.uploads { keeper.tried.withLock { $0 = $0.filter { $0.key.upload != id } } }
         let published = Set(output.models.map(\.record.upload))
         let isAborted = output.uploads.contains {
             if case .closed(let id) = $0 { !published.contains(id) } else { false }
@@ -195,7 +197,7 @@ package final class NodeChunks: Sendable {
         return .bitmap(bitmap)
     }
 
-    /// Reads each file once before an upload relies on it. A damaged one goes to the quarantine, so that the sender's bytes
+    /// Reads each file once before an attempt to push relies on it. A damaged one goes to the quarantine, so that the sender's bytes
     /// can replace it. The other members check their copies at once, so that their receipts count no damaged one.
     private func checkFiles(of ids: [ChunkID], for id: UploadID) async throws(HoldfastError) {
         guard let open = commands.openUploads.first(where: { $0.id == id }) else { return }

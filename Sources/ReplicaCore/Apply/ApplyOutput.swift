@@ -45,6 +45,8 @@ package struct ApplyOutput: Sendable {
 
     package enum UploadChange: Sendable, Hashable {
         case begun(UploadInfo)
+        /// It was open already, and a push goes on with it.
+        case resumed(UploadID)
         /// IDs newly named; an ID may have been named before at another ordinal.
         case added(UploadID, first: UInt64, ids: [ChunkID])
         /// Aborted, expired or published: its list is closed.

@@ -31,6 +31,7 @@ extension Applier {
                     Refusal(.alreadyExists, "Upload \(id) is open for another version: \(uploads[place].label)"))
             }
             touch(place, &group)
+            group.output.uploads.append(.resumed(id))
             return .upload(uploads[place].info)
         }
         if let published = try record(of: id, &group) {

@@ -120,6 +120,19 @@ def test_a_slow_check_leaves_the_file_that_has_replaced_the_damaged_one(world):
     expect(has_tensor(node, weights, 2), "the node has lost the chunk")
 
 
+def test_a_resumed_push_replaces_a_chunk_that_was_damaged_during_the_pause(world):
+    site, weights = world.site(), Weights(world, 12, is_random=True)
+    model, node = weights.save(), site.nodes[0]
+    push = site.begin("model", "push", "m", model, "--rate-limit", "1MB")
+    arrived = until("a tensor had arrived", lambda: [n for n in range(1, 11) if has_tensor(node, weights, n)], 60)
+    push.process.kill()
+    push.end(None)
+    (upload,) = site.json("model", "uploads", "list")["uploads"]
+    damage(weights.chunk_file(node, arrived[0]))
+    site("model", "push", "m", model, "--upload", upload["upload"])
+    same(site.pull("m"), files_in(model), "the files are")
+
+
 def test_a_wrong_number_of_threads_is_refused(world):
     site = world.site()
     for value in ("0", "65", "many", "2.5"):
