@@ -86,7 +86,7 @@ def test_a_check_names_what_the_older_release_had_not_finished_deleting(world):
         stored(site)
         liar.hook = lambda each: refused.append(each) or "slow-down" if each.method == "DELETE" else None
         site.delete("m@1")
-        eventually("it had tried to delete", lambda: refused)
+        eventually("it had tried to delete a chunk", lambda: any("chunks/" in each.name for each in list(refused)))
         site.nodes[0].kill()
         liar.hook, site.world = None, world
         restart(site, site.nodes[0], world)
