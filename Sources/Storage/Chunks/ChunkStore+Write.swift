@@ -89,11 +89,22 @@ extension ChunkStore {
         return incoming.count
     }
 
-    /// Gives a written file its name, whatever has that name now. Keeps (6).
-    fileprivate func name(_ temporary: String, _ id: ChunkID, isPacked: Bool) throws(FileError) {
+    /// Gives a written file its name, whatever has that name now. Keeps (6). False if another writer has made the chunk
+    /// durable meanwhile: the file then stays where it is.
+    fileprivate func name(
+        _ temporary: String, _ id: ChunkID, isPacked: Bool, isConversion: Bool
+    ) throws(FileError) -> Bool {
         let path = path(of: id, isPacked: isPacked)
         // Keeps (8). Linux also lets only one rename between directories run at a time.
-        try hasDurableTree.withLock { (_) throws(FileError) in
+        return try hasDurableTree.withLock { (_) throws(FileError) in
+            if !isConversion {
+                // A chunk that another writer has acknowledged must not count as missing, even for a moment.
+                if try !isNamed(id) {
+                    unconfirmed.withLock { _ = $0.insert(id) }
+                } else if !unconfirmed.withLock({ $0.contains(id) }) {
+                    return false
+                }
+            }
             do throws(FileError) {
                 try FileTree.rename(temporary, to: path)
             } catch {
@@ -101,6 +112,7 @@ extension ChunkStore {
                 if FileTree.isDirectory(path) { _ = try putAside(path, as: id.hex) }
                 try FileTree.rename(temporary, to: path)
             }
+            return true
         }
     }
 }
@@ -164,13 +176,16 @@ private struct Incoming: ~Copyable {
     /// Syncs every file, gives it its name, then syncs each directory once. Keeps (1) and (2) of `ChunkStore`.
     mutating func publish(in store: ChunkStore) throws(FileError) {
         guard !open.isEmpty else { return }
-        let named = open.map(\.id)
+        var named: [ChunkID] = []
         for written in open {
             guard fdatasync(written.descriptor) == 0 else { throw FileError.now("sync", written.temporary) }
         }
         while let written = open.last {
-            if !isConversion { store.unconfirmed.withLock { _ = $0.insert(written.id) } }
-            try store.name(written.temporary, written.id, isPacked: written.isPacked)
+            if try store.name(written.temporary, written.id, isPacked: written.isPacked, isConversion: isConversion) {
+                named.append(written.id)
+            } else {
+                _ = unlink(written.temporary)
+            }
             _ = close(written.descriptor)
             open.removeLast()
         }

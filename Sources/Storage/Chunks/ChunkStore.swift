@@ -26,7 +26,7 @@ package import ReplicaCore
 /// 7. A chunk may have both files. When it changes its form, the new file is durable before the old one goes.
 /// 8. A check moves only the file that it has read into the quarantine, and never one that has replaced it.
 ///
-/// Any thread may call any function, also for the same chunk: the last rename wins, and the bytes are the same.
+/// Any thread may call any function, also for the same chunk. Whichever file stays, the bytes are the same.
 package final class ChunkStore: Sendable {
     /// The directory of the chunks.
     package let path: String
@@ -119,9 +119,13 @@ package final class ChunkStore: Sendable {
     }
 
     func isHere(_ id: ChunkID) throws(FileError) -> Bool {
-        for isPacked in Self.looks where try FileTree.size(path(of: id, isPacked: isPacked)) != nil {
-            return !unconfirmed.withLock { $0.contains(id) }
-        }
+        guard try isNamed(id) else { return false }
+        return !unconfirmed.withLock { $0.contains(id) }
+    }
+
+    /// Whether a file has the chunk's name, durably or not.
+    func isNamed(_ id: ChunkID) throws(FileError) -> Bool {
+        for isPacked in Self.looks where try FileTree.size(path(of: id, isPacked: isPacked)) != nil { return true }
         return false
     }
 
