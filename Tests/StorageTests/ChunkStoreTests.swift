@@ -1,4 +1,5 @@
 import Dispatch
+import Foundation
 import Glibc
 import ReplicaCore
 import Synchronization
@@ -308,6 +309,32 @@ import Testing
         }
         #expect(count == 30 + 8 * 30)
         #expect(try ScratchDirectory.walk(root + "/incoming").isEmpty)
+    }
+
+    @Test func `a written chunk stays here while a slower writer of it finishes`() throws {
+        let (store, incoming) = (store, root + "/incoming")
+        for number in UInt8(0)..<10 {
+            let (small, large) = ([number], [UInt8](repeating: number, count: 4 << 20))
+            let ids = [small, large].map { SHA256.digest(of: $0) }
+            let result = Mutex<Result<Int, any Error>?>(nil)
+            Thread.detachNewThread {
+                let written = Result {
+                    try small.withUnsafeBytes { first in
+                        try large.withUnsafeBytes { second in
+                            try store.write(zip(ids, [first, second]).map { ChunkBytes(id: $0, buffers: [$1]) })
+                        }
+                    }
+                }
+                result.withLock { $0 = written }
+            }
+            var isRunning: Bool { result.withLock { $0 == nil } }
+            while isRunning, try FileTree.names(in: incoming).isEmpty {}
+            _ = try write(small)
+            while isRunning { try #require(try store.contains(ids[0])) }
+            _ = try result.withLock { $0 }?.get()
+            #expect(try ids.map { try store.verify($0) } == [.whole, .whole])
+            #expect(try FileTree.names(in: incoming).isEmpty)
+        }
     }
 
     @Test(.enabled(if: ScratchDirectory.canMount, "only root may mount the small file system that this fills"))
