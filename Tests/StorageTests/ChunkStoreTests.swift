@@ -237,6 +237,34 @@ import Testing
         }
     }
 
+    @Test(.enabled(if: ScratchDirectory.canMount, "only root may mount a second file system"))
+    func `chunks on their own file system have their own quarantine`() throws {
+        let disk = try ScratchDirectory(tmpfsBytes: 4 << 20)
+        let store = try ChunkStore(path: disk.path + "/chunks", quarantine: directory.path + "/quarantine")
+        let id = SHA256.digest(of: [1])
+        _ = try [UInt8(1)].withUnsafeBytes { try store.write(id, $0) }
+        try put([2], at: store.path(of: id))
+        let target = "\(disk.path)/chunks/quarantine/\(id.hex).0"
+        #expect(try store.verify(id) == .corrupted(movedTo: target))
+        #expect(try bytes(of: target) == [2])
+        #expect(try !store.contains(id))
+        withExtendedLifetime(disk) {}
+    }
+
+    @Test func `a damaged chunk that cannot be moved is missing until it is written again`() throws {
+        let id = try write([1])
+        try put([2], at: path(of: id))
+        #expect(rmdir(directory.path + "/quarantine") == 0)
+        try put([3], at: directory.path + "/quarantine")
+        let error = #expect(throws: ChunkError.self) { try store.verify(id) }
+        #expect(error?.cause == .damagedInPlace)
+        #expect(try !store.contains(id))
+        #expect(try store.verify(id) == .missing)
+        #expect(try write([1]) == id)
+        #expect(try store.contains(id))
+        #expect(try store.verify(id) == .whole)
+    }
+
     @Test func `a removed chunk is gone, and who opened it keeps its bytes`() throws {
         let id = try write([1, 2, 3])
         let descriptor = try store.open(id).release()

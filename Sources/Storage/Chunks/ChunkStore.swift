@@ -10,12 +10,13 @@ package import ReplicaCore
 /// chunks/ab/cdef…          a chunk: the first two and the other 62 hex digits of its name
 /// chunks/ab/cdef….p        the same, packed by `ChunkCodec`
 /// quarantine/NAME.N        a chunk whose bytes were found to be wrong, or what lay in its place; never deleted here
+/// chunks/quarantine/…      the same, if `chunks` is on another file system than `quarantine`
 /// ```
 /// Invariants:
 /// 1. A file under its own name was whole and durable before it got that name: written, synced, renamed.
 /// 2. `contains` is true only for a chunk whose directory entry is durable too. An entry between its rename
 ///    and the sync of its directory is in `unconfirmed`; if that sync fails it stays there, and the next
-///    write of the chunk begins anew.
+///    write of the chunk begins anew. The same holds for a damaged file that cannot be moved.
 /// 3. What is there when the store opens is durable: opening syncs every directory, unless `markSynced` has left its
 ///    mark. The mark itself need not be durable: whatever is there after a power failure is on the disk.
 /// 4. Nothing is deleted but by `remove` and the sweep of our own temporary files. Names that
@@ -239,6 +240,15 @@ package final class ChunkStore: Sendable {
     /// Moves what lies at a path into the quarantine, durably gone from there when it returns. Answers its new
     /// path; nil if there was nothing.
     func putAside(_ path: String, as name: String) throws(FileError) -> String? {
+        do throws(FileError) {
+            return try putAside(path, as: name, in: quarantinePath)
+        } catch {
+            guard error.number == EXDEV else { throw error }
+            return try putAside(path, as: name, in: self.path + "/quarantine")
+        }
+    }
+
+    private func putAside(_ path: String, as name: String, in quarantinePath: String) throws(FileError) -> String? {
         if !FileTree.isDirectory(quarantinePath) {
             try FileTree.makeDirectory(quarantinePath)
             try FileTree.syncDirectory(FileTree.parent(of: quarantinePath))
