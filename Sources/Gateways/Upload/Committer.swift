@@ -64,7 +64,7 @@ struct Committer {
             guard outcome.isUnchanged, try await hasMade(head.version) else { throw refusal }
         }
         if outcome.isUnchanged, let version = head.version {
-            if !hasPublished, try await !branch.vouches(for: head, isFinal: true) {
+            if !hasPublished, try await needsRepair(head, outcome.files) {
                 try await repair(version, from: try await sources(of: outcome.files, in: base))
             }
             await spool.release(hashes, of: author, now: true)
@@ -156,6 +156,13 @@ struct Committer {
     /// A publish waits until a quorum has the bytes. It gets a millisecond for each 10 kB.
     private func store(for bytes: UInt64) -> Store {
         author.store.withTimeout(milliseconds: Limits.pushMilliseconds + Int(min(bytes / 10_000, 3_600_000)))
+    }
+
+    /// Bytes that the client has sent are always pushed, because they replace chunks whose damage nobody has noticed.
+    private func needsRepair(_ head: Branch.Head, _ files: [Commit.File]) async throws -> Bool {
+        let spooled = await spool.files(commit.hashes, of: author)
+        if !spooled.isEmpty || files.contains(where: { $0.content != nil }) { return true }
+        return try await !branch.vouches(for: head, isFinal: true)
     }
 
     /// Pushes a version's own files again, which sends the chunks that the cluster has lost.

@@ -15,10 +15,20 @@ package final class PushLedger: Sendable {
         case manifest(part: Int?)
     }
 
+    /// How the push came by a chunk.
+    package enum Origin: Sendable {
+        case read
+        /// It belongs to a file of another version, so the push has no bytes for it.
+        case copied
+        /// It was announced as copied, and a later file had its bytes.
+        case readLater
+    }
+
     /// A chunk of the upload.
     package struct Chunk: Sendable {
         package var id: ChunkID
         package var place: Place
+        package var origin: Origin
     }
 
     private struct State {
@@ -58,11 +68,14 @@ package final class PushLedger: Sendable {
     }
 
     /// Enters a use of `id`; returns its ordinal if this is the first one.
-    package func enter(_ id: ChunkID, at place: Place) -> Int? {
+    package func enter(_ id: ChunkID, at place: Place, isCopied: Bool = false) -> Int? {
         state.withLock { state in
             var bytes: UInt64 = 0
             if case .file(_, _, let count) = place { bytes = UInt64(count) }
             if let ordinal = state.ordinals[id] {
+                if state.chunks[ordinal].origin == .copied, !isCopied, case .file = place {
+                    state.chunks[ordinal] = Chunk(id: id, place: place, origin: .readLater)
+                }
                 if let pending = state.pending[ordinal] {
                     state.pending[ordinal] = pending + bytes
                 } else {
@@ -71,7 +84,7 @@ package final class PushLedger: Sendable {
                 return nil
             }
             let ordinal = state.chunks.count
-            state.chunks.append(Chunk(id: id, place: place))
+            state.chunks.append(Chunk(id: id, place: place, origin: isCopied ? .copied : .read))
             state.ordinals[id] = ordinal  // Keeps (1).
             state.pending[ordinal] = bytes
             return ordinal

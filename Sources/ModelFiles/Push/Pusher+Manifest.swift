@@ -51,14 +51,50 @@ extension Pusher {
     /// Asks the node for every chunk of the upload and sends again what it lacks, read and hashed anew: keeps (3).
     /// Returns how many those were.
     func resendLost(_ tail: ManifestChunks) async throws(HoldfastError) -> Int {
-        var lost: [Int] = []
-        for first in stride(from: 0, to: ledger.count, by: ModelLimits.haveChunksMax) {
-            let count = min(ledger.count - first, ModelLimits.haveChunksMax)
-            let present = try await upload.have(firstOrdinal: first, count: count)
-            lost += present.indices.filter { !present[$0] }.map { first + $0 }
+        var (count, lives) = (0, 0)
+        // If another site takes over meanwhile, the earlier answers say nothing about it.
+        while lives != upload.lives {
+            lives = upload.lives
+            let lost = try await findLost()
+            try await resend(lost, tail)
+            count += lost.count
         }
-        var rest = lost.makeIterator()
-        // Ordinals follow the order of the streams, so each is opened once for all that it has lost.
+        return count
+    }
+
+    /// The ordinals of the chunks that the node lacks. It first checks each file that the push could replace, unless it
+    /// did so when the chunk was announced.
+    private func findLost() async throws(HoldfastError) -> [Int] {
+        let isRenewed = upload.lives > 1
+        func needsCheck(_ ordinal: Int) -> Bool {
+            ledger[ordinal].origin == .readLater || isRenewed && ledger[ordinal].origin == .read
+        }
+        var (lost, first) = ([Int](), 0)
+        while first < ledger.count {
+            let checksFiles = needsCheck(first)
+            var (count, bytes) = (0, 0)
+            for ordinal in first..<ledger.count {
+                let isFull =
+                    checksFiles
+                    ? count == ModelLimits.batchChunksMax || bytes >= ModelLimits.pushBytesMax
+                    : count == ModelLimits.haveChunksMax
+                if isFull || needsCheck(ordinal) != checksFiles { break }
+                if case .file(_, _, let length) = ledger[ordinal].place { bytes += length }
+                count += 1
+            }
+            let present = try await upload.have(firstOrdinal: first, count: count, checksFiles: checksFiles)
+            lost += present.indices.filter { !present[$0] }.map { first + $0 }
+            first += count
+        }
+        return lost
+    }
+
+    private func resend(_ lost: [Int], _ tail: ManifestChunks) async throws(HoldfastError) {
+        func position(_ ordinal: Int) -> (Int, UInt64) {
+            if case .file(let index, let offset, _) = ledger[ordinal].place { (index, offset) } else { (.max, 0) }
+        }
+        // In this order, each stream is opened once for all that it has lost.
+        var rest = lost.sorted { position($0) < position($1) }.makeIterator()
         var opened: (index: Int, reader: any PushReader)?
         func next() async throws(HoldfastError) -> Lost? {
             guard let ordinal = rest.next() else { return nil }
@@ -81,7 +117,6 @@ extension Pusher {
             }
             try await send(item.ordinal, id, item.bytes, through: window)
         }
-        return lost.count
     }
 
     /// A chunk to send again. `file` is set if its bytes were read anew, and must be hashed before they are sent.

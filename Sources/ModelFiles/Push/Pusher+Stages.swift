@@ -158,7 +158,7 @@ extension Pusher {
         var batchBytes = 0
         while let hashed = try await queue.next() {
             chunks[hashed.file].append(hashed.chunk)
-            if let ordinal = ledger.enter(hashed.chunk.id, at: hashed.place) {
+            if let ordinal = ledger.enter(hashed.chunk.id, at: hashed.place, isCopied: hashed.buffer == nil) {
                 // The node checks its files only for a batch whose bytes the push has. A copy must not read the model.
                 if let last = batch.last, (last.hashed.buffer == nil) != (hashed.buffer == nil) {
                     try await announce(batch, into: next)

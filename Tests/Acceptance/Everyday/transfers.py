@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import hashlib
 import os
 import signal
 import subprocess
@@ -11,7 +12,9 @@ import pytest
 
 from harness.checks import expect, same
 from harness.commands import Command, new_token
-from harness.folders import files_in
+from harness.doors import node_door
+from harness.folders import files_in, write_files
+from harness.hub_commits import address, by_hash, commit, inline
 from harness.links import Link
 from harness.node import stop
 from harness.pairs import await_standby, follow
@@ -131,6 +134,51 @@ def test_a_resumed_push_replaces_a_chunk_that_was_damaged_during_the_pause(world
     damage(weights.chunk_file(node, arrived[0]))
     site("model", "push", "m", model, "--upload", upload["upload"])
     same(site.pull("m"), files_in(model), "the files are")
+
+
+def test_a_site_that_takes_over_a_push_replaces_its_damaged_chunk(world):
+    """The model has more chunks than a sole voter checks by itself."""
+    primary, standby, weights = world.site(), world.site(), Weights(world, 5)
+    follow(standby, primary)
+    model = weights.save()
+    primary("model", "push", "old", model)
+    await_standby(primary, standby)
+    damage(weights.chunk_file(standby.nodes[0], 2))
+    small = {f"x{number:03}": os.urandom(200) for number in range(300)}
+    write_files(model, small | {f"z{number}": os.urandom(500_000) for number in range(8)})
+    push = primary.begin("model", "push", "new", model, "--rate-limit", "500kB", "--timeout", 60,
+                         HOLDFAST_ENDPOINT=f"{primary.endpoints},{standby.endpoints}")
+    name = hashlib.sha256(small["x299"]).hexdigest()
+    until("the small files had arrived", (primary.nodes[0].directory / "chunks" / name[:2] / name[2:]).exists, 60)
+    push.process.send_signal(signal.SIGSTOP)
+    primary("site", "switchover")
+    push.process.send_signal(signal.SIGCONT)
+    push.end(0)
+    expect(has_tensor(standby.nodes[0], weights, 2), "the new primary lacks the chunk")
+
+
+@pytest.mark.parametrize("path", ["1.safetensors", "2.safetensors"])
+def test_a_hub_upload_replaces_a_damaged_chunk_that_a_kept_file_shares(world, path):
+    """The first path repeats the commit. The second one sorts after the kept file, which the push does not read."""
+    site, weights = world.site(3), Weights(world, 5)
+    door, data = node_door(site), (weights.save() / "model.safetensors").read_bytes()
+
+    def upload(path):
+        door.request("PUT", address(door, "team/m", data), data)
+        commit(door, "team/m", by_hash(path, data))
+
+    upload("1.safetensors")
+    all_nodes_hold(site, weights)
+    for node in site.nodes:
+        damage(weights.chunk_file(node, 2))
+    if path == "1.safetensors":
+        commit(door, "team/m", inline(path, data))
+    else:
+        weights.tensors[4][0] ^= 1
+        data = (weights.save() / "model.safetensors").read_bytes()
+        upload(path)
+    expect(sum(has_tensor(node, weights, 2) for node in site.nodes) >= 2, "no quorum has the chunk after the commit")
+    expect(site.pull("team/m")[path] == data, "the file has other bytes")
 
 
 def test_a_wrong_number_of_threads_is_refused(world):
