@@ -421,14 +421,15 @@ package final class ChunkKeeper: Sendable {
         do {
             verdict = try store.verify(id)
         } catch {
+            packings.forget(id)
             throw ChunkFault.store(error)
         }
-        suspected.withLock { _ = $0.remove(id) }
+        // Even if the file is whole, what was sent may have been made of an earlier, damaged one.
+        if suspected.withLock({ $0.remove(id) }) != nil || verdict != .whole { packings.forget(id) }
         switch verdict {
         case .whole: return true
         case .missing: return false
         case .corrupted:
-            packings.forget(id)
             counters.count { $0.quarantinedChunks += 1 }
             return false
         }

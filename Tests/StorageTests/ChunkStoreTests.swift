@@ -265,6 +265,17 @@ import Testing
         #expect(try store.verify(id) == .whole)
     }
 
+    @Test func `a write removes a damaged file of the other form that cannot be moved`() throws {
+        let id = SHA256.digest(of: [1])
+        try put([2], at: store.path(of: id, isPacked: true))
+        #expect(rmdir(directory.path + "/quarantine") == 0)
+        try put([3], at: directory.path + "/quarantine")
+        #expect(throws: ChunkError.self) { try store.verify(id) }
+        #expect(try write([1]) == id)
+        #expect(try store.size(id, isPacked: true) == nil)
+        #expect(try store.verify(id) == .whole)
+    }
+
     @Test func `a removed chunk is gone, and who opened it keeps its bytes`() throws {
         let id = try write([1, 2, 3])
         let descriptor = try store.open(id).release()

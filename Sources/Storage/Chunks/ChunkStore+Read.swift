@@ -138,6 +138,7 @@ extension ChunkStore {
                 return try putAside(path, as: name).map { .corrupted(movedTo: $0) }
             }
         } catch {
+            damagedInPlace.withLock { $0[id] = path }
             // Keeps (2). Only the first check fails, so that one such file does not stop the repair of all others.
             guard unconfirmed.withLock({ $0.insert(id).inserted }) else { return .missing }
             throw ChunkError(.damagedInPlace, error.sentence(doing: "move a damaged part of a model to the quarantine"))

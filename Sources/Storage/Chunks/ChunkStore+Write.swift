@@ -112,6 +112,9 @@ extension ChunkStore {
                 if FileTree.isDirectory(path) { _ = try putAside(path, as: id.hex) }
                 try FileTree.rename(temporary, to: path)
             }
+            // Readers would still find a damaged file of the other form.
+            if let damaged = damagedInPlace.withLock({ $0[id] }), damaged != path { try FileTree.remove(damaged) }
+            damagedInPlace.withLock { $0[id] = nil }
             return true
         }
     }

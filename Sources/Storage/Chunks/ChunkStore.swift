@@ -34,6 +34,8 @@ package final class ChunkStore: Sendable {
     let quarantinePath: String
     private let isEncrypted: Bool
     let unconfirmed = Mutex<Set<ChunkID>>([])
+    /// The paths of damaged files that could not be moved.
+    let damagedInPlace = Mutex<[ChunkID: String]>([:])
     private let temporaryNumber = Atomic<UInt64>(0)
     /// False while directories are being made, and after that failed. Whoever names a chunk's file, or puts
     /// something aside, holds the lock.
