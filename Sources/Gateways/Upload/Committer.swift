@@ -65,7 +65,9 @@ struct Committer {
         }
         if outcome.isUnchanged, let version = head.version {
             if !hasPublished, try await needsRepair(head, outcome.files) {
-                try await repair(version, from: try await sources(of: outcome.files, in: base))
+                guard try await repair(version, from: try await sources(of: outcome.files, in: base)) else {
+                    return nil
+                }
             }
             await spool.release(hashes, of: author, now: true)
             return version
@@ -165,16 +167,21 @@ struct Committer {
         return try await !branch.vouches(for: head, isFinal: true)
     }
 
-    /// Pushes a version's own files again, which sends the chunks that the cluster has lost.
-    private func repair(_ version: ModelVersion, from files: [FileSource]) async throws {
+    /// Pushes a version's own files again, which sends the chunks that the cluster has lost. Returns false if
+    /// the branch no longer points at it, as after a failover.
+    private func repair(_ version: ModelVersion, from files: [FileSource]) async throws -> Bool {
+        var options = PushOptions(version: version.version)
+        options.isRepair = true
+        var isHead: Bool { get async throws { try await branch.head().version?.version == version.version } }
         do throws(HoldfastError) {
-            _ = try await store(for: version.bytes).push(
-                files, as: author.name, options: PushOptions(version: version.version))
+            _ = try await store(for: version.bytes).push(files, as: author.name, options: options)
         } catch {
+            if error.code == .preconditionFailed, try await !isHead { return false }
             // The version may have another manifest for the same files.
             guard error.code == .alreadyExists else { throw error }
             _ = try await author.store.verify(version.reference)
         }
+        return try await isHead
     }
 
     /// The name of the version that follows `latest`; nil for the next number.

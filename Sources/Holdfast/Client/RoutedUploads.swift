@@ -13,7 +13,7 @@ struct RoutedUploads: UploadPlane {
     private let notes: VersionNotes
     /// As `Publication.ifLatest`.
     private let ifLatest: String?
-    private let isCopy, isRetired, needsListing: Bool
+    private let isCopy, isRetired, needsListing, isRepair: Bool
     /// All requests of a push belong to this history. The push ends if the client has to go on with another one.
     private let history: ClientHistory
     /// What `send` has sent.
@@ -22,8 +22,9 @@ struct RoutedUploads: UploadPlane {
     /// The uploads of the cluster that the store uses now.
     init(
         store: Store, notes: VersionNotes = VersionNotes(), ifLatest: ModelAlias.Condition? = nil, isCopy: Bool = false,
-        isRetired: Bool = false, needsListing: Bool = false
+        isRetired: Bool = false, needsListing: Bool = false, isRepair: Bool = false
     ) {
+        self.isRepair = isRepair
         (self.notes, self.isCopy, self.isRetired, self.needsListing) = (notes, isCopy, isRetired, needsListing)
         self.ifLatest = ifLatest.map { if case .names(let version) = $0 { version } else { "" } }
         self.store = store
@@ -236,6 +237,10 @@ struct RoutedUploads: UploadPlane {
     func publish(
         _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals
     ) async throws(HoldfastError) -> ModelVersion {
+        // After a failover, the upload begins again, and this is checked again.
+        if isRepair, let version, try await store.takenVersion(version, of: name) == nil {
+            throw HoldfastError(.preconditionFailed, "\(name)@\(version) was lost while it was being repaired.")
+        }
         let request = PublishRequest(
             upload: upload, name: name, version: version, root: root, bytes: totals.bytes, files: UInt64(totals.files),
             chunks: UInt64(totals.chunks),

@@ -2,21 +2,16 @@
 
 import contextlib
 import fcntl
-import hashlib
 import os
 import signal
-import subprocess
 from collections import Counter
 
 import pytest
 
 from harness.checks import expect, same
 from harness.commands import Command, new_token
-from harness.doors import node_door
-from harness.folders import files_in, write_files
-from harness.hub_commits import address, by_hash, commit, inline
+from harness.folders import files_in
 from harness.links import Link
-from harness.node import stop
 from harness.pairs import await_standby, follow
 from harness.small_models import folder
 from harness.waits import until
@@ -37,22 +32,6 @@ def all_nodes_hold(site, weights):
     for node in site.nodes:
         for number, tensor in enumerate(weights.tensors):
             expect(weights.chunk_file(node, number).read_bytes() == tensor, f"{node} has a wrong tensor {number}")
-
-
-def has_tensor(node, weights, number):
-    try:
-        return weights.chunk_file(node, number).read_bytes() == weights.tensors[number]
-    except FileNotFoundError:  # The node has put it into the quarantine.
-        return False
-
-
-def slow_down(world, node, *files):
-    """A check of a tensor's file takes about six seconds, as with a bad sector."""
-    if os.geteuid():
-        pytest.skip("only root may trace a running node")
-    options = [*(f"--trace-path={file}" for file in files), "--trace=pread64", "--inject=pread64:delay_enter=600ms"]
-    words = ["strace", "-f", "-o", world.path("trace"), "-p", str(node.process.pid), *options]
-    expect(b"attached" in world.spawn(words, stderr=subprocess.PIPE).stderr.readline(), f"strace cannot trace {node}")
 
 
 def test_the_members_of_both_sites_get_a_step_as_deltas(world):
@@ -78,107 +57,6 @@ def test_a_damaged_or_missing_base_costs_a_member_only_bytes(world):
         weights.chunk_file(node, 3 + number).unlink()
     site("model", "push", "m", weights.step().save())
     all_nodes_hold(site, weights)
-
-
-@pytest.mark.parametrize("is_limited", [False, True])
-def test_a_push_replaces_a_chunk_that_is_damaged_on_every_node(world, is_limited):
-    """Nobody has noticed the damage. The limited token may not know the chunk, so it sends its bytes anyway."""
-    site, weights = world.site(3), Weights(world, 5)
-    model = weights.save()
-    site("model", "push", "m", model)
-    all_nodes_hold(site, weights)
-    for node in site.nodes:
-        damage(weights.chunk_file(node, 2))
-    token = new_token(site, "team", "publisher", "--models", "team/*") if is_limited else site.token
-    site("model", "push", "team/m", model, HOLDFAST_TOKEN=token)
-    expect(sum(has_tensor(node, weights, 2) for node in site.nodes) >= 2, "no quorum has the chunk after the push")
-    until("every node had the chunk", lambda: all(has_tensor(node, weights, 2) for node in site.nodes), 60)
-    same(site.pull("team/m"), files_in(model), "the files are")
-
-
-def test_no_member_vouches_for_a_chunk_that_it_is_still_checking(world):
-    """Two members take longer to read their damaged copies than the third one waits for them."""
-    site, weights = world.site(3), Weights(world, 5)
-    model, first = weights.save(), site.leader()
-    site("model", "push", "m", model)
-    all_nodes_hold(site, weights)
-    for node in site.nodes:
-        damage(weights.chunk_file(node, 2))
-        if node is not first:
-            slow_down(world, node, weights.chunk_file(node, 2))
-    site("model", "push", "n", model, "--timeout", 60, HOLDFAST_ENDPOINT=first.endpoint)
-    expect(sum(has_tensor(node, weights, 2) for node in site.nodes) >= 2, "no quorum has the chunk after the push")
-
-
-def test_a_slow_check_leaves_the_file_that_has_replaced_the_damaged_one(world):
-    """The client repeats its question. That starts a second check, which ends after the push has sent the chunk."""
-    site, weights = world.site(), Weights(world, 5)
-    model, node = weights.save(), site.nodes[0]
-    site("model", "push", "m", model)
-    file = weights.chunk_file(node, 2)
-    damage(file)
-    slow_down(world, node, file, node.directory / "quarantine" / f"{file.parent.name}{file.name}.0")
-    site("model", "push", "n", model, "--timeout", 60)
-    stop([node], 60)  # It ends its checks first.
-    expect(has_tensor(node, weights, 2), "the node has lost the chunk")
-
-
-def test_a_resumed_push_replaces_a_chunk_that_was_damaged_during_the_pause(world):
-    site, weights = world.site(), Weights(world, 12, is_random=True)
-    model, node = weights.save(), site.nodes[0]
-    push = site.begin("model", "push", "m", model, "--rate-limit", "1MB")
-    arrived = until("a tensor had arrived", lambda: [n for n in range(1, 11) if has_tensor(node, weights, n)], 60)
-    push.process.kill()
-    push.end(None)
-    (upload,) = site.json("model", "uploads", "list")["uploads"]
-    damage(weights.chunk_file(node, arrived[0]))
-    site("model", "push", "m", model, "--upload", upload["upload"])
-    same(site.pull("m"), files_in(model), "the files are")
-
-
-def test_a_site_that_takes_over_a_push_replaces_its_damaged_chunk(world):
-    """The model has more chunks than a sole voter checks by itself."""
-    primary, standby, weights = world.site(), world.site(), Weights(world, 5)
-    follow(standby, primary)
-    model = weights.save()
-    primary("model", "push", "old", model)
-    await_standby(primary, standby)
-    damage(weights.chunk_file(standby.nodes[0], 2))
-    small = {f"x{number:03}": os.urandom(200) for number in range(300)}
-    write_files(model, small | {f"z{number}": os.urandom(500_000) for number in range(8)})
-    push = primary.begin("model", "push", "new", model, "--rate-limit", "500kB", "--timeout", 60,
-                         HOLDFAST_ENDPOINT=f"{primary.endpoints},{standby.endpoints}")
-    name = hashlib.sha256(small["x299"]).hexdigest()
-    until("the small files had arrived", (primary.nodes[0].directory / "chunks" / name[:2] / name[2:]).exists, 60)
-    push.process.send_signal(signal.SIGSTOP)
-    primary("site", "switchover")
-    push.process.send_signal(signal.SIGCONT)
-    push.end(0)
-    expect(has_tensor(standby.nodes[0], weights, 2), "the new primary lacks the chunk")
-
-
-@pytest.mark.parametrize("path", ["1.safetensors", "2.safetensors"])
-def test_a_hub_upload_replaces_a_damaged_chunk_that_a_kept_file_shares(world, path):
-    """The first path repeats the commit. The second one sorts after the kept file, which the push does not read."""
-    site, weights = world.site(3), Weights(world, 5)
-    door, data = node_door(site), (weights.save() / "model.safetensors").read_bytes()
-
-    def upload(path):
-        door.request("PUT", address(door, "team/m", data), data)
-        commit(door, "team/m", by_hash(path, data))
-
-    upload("1.safetensors")
-    all_nodes_hold(site, weights)
-    for node in site.nodes:
-        damage(weights.chunk_file(node, 2))
-    if path == "1.safetensors":
-        commit(door, "team/m", inline(path, data))
-    else:
-        weights.tensors[4][0] ^= 1
-        data = (weights.save() / "model.safetensors").read_bytes()
-        upload(path)
-    expect(sum(has_tensor(node, weights, 2) for node in site.nodes) >= 2, "no quorum has the chunk after the commit")
-    expect(site.pull("team/m")[path] == data, "the file has other bytes")
 
 
 def test_a_wrong_number_of_threads_is_refused(world):

@@ -35,6 +35,8 @@ public struct PushOptions: Sendable {
     package var isCopy = false
     /// For a push of streams: as `Publication.needsListing`.
     package var needsListing = false
+    /// For a push of streams: fails with `preconditionFailed` unless `version` exists.
+    package var isRepair = false
 
     /// Options for one push.
     public init(

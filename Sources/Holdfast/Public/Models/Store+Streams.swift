@@ -35,7 +35,7 @@ extension Store {
         var baseWarnings: [PushWarning] = []
         let plane = RoutedUploads(
             store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired,
-            needsListing: options.needsListing)
+            needsListing: options.needsListing, isRepair: options.isRepair)
         var result = try await Pusher.push(
             plan, as: name, version: options.version, rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
             plane: plane, base: { await base(options.base, of: name, warnings: &baseWarnings) }, progress: progress,
