@@ -210,7 +210,15 @@ package final class NodeChunks: Sendable {
             return held
         }
         try await forEach(held, window: ModelLimits.diskJobsMax) { [self] (id) throws(HoldfastError) in
-            let isWhole = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.verify(id) }
+            var isWhole = false
+            do throws(HoldfastError) {
+                isWhole = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.verify(id) }
+            } catch {
+                // A damaged file that cannot be moved counts as missing, so the push can still replace it.
+                guard error.code == .corrupted else { throw error }
+                fetcher.logger.warning(
+                    "A push has found a damaged chunk.", metadata: ["chunk": "\(id)", "error": "\(error)"])
+            }
             if !isWhole {
                 await watch.lost(id)
                 await fetcher.awaitOthersChecks(of: id)

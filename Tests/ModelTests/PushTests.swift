@@ -242,6 +242,7 @@ import Testing
             // If somebody repeats the command, he gets the same answer, and nothing is published twice.
             let again = try await push(scratch.path, plane, upload: result.upload)
             #expect(again.model == result.model && again.newBytes == 0)
+            #expect(result.warnings.isEmpty && again.warnings.map(\.kind) == [.notChecked])
             #expect(plane.state.withLock { $0.published.count } == 1)
             plane.checkRules()
         }

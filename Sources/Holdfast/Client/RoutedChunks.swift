@@ -14,13 +14,15 @@ struct RoutedChunks: ChunkSource {
     var model: ModelReference?
     /// Whether the version is worth a connection to each node.
     var isLarge = false
+    /// Whether the node must read its files. It may answer a request for a packed chunk from its memory.
+    var readsFiles = false
     /// Whether this source has given a chunk. A transfer that has begun waits longer for the bucket.
     let hasBegun = Mutex<Bool>.Box(false)
 
     func source(for model: ModelVersion) -> any ChunkSource {
         RoutedChunks(
             router: router, timeout: timeout, directory: directory, model: model.reference,
-            isLarge: model.bytes > 2 * ModelLimits.chunkBytesMax)
+            isLarge: model.bytes > 2 * ModelLimits.chunkBytesMax, readsFiles: readsFiles)
     }
 
     func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
@@ -29,7 +31,8 @@ struct RoutedChunks: ChunkSource {
 
     func transfer(_ id: ChunkID, base: ChunkID?) async throws(HoldfastError) -> WireChunk {
         let get = ChunkGet(id: id, model: model)
-        if directory == nil, router.learns, case let lines = router.state.withLock({ $0.lines }), lines.takePacked {
+        let lines = router.state.withLock { $0.lines }
+        if directory == nil, !readsFiles, router.learns, lines.takePacked {
             var sent: WireChunk?
             router.state.withLock { $0.lines.down.began(now: .now()) }
             defer { router.state.withLock { [sent] in $0.lines.down.ended(rawBytes: sent?.wholeBytes, now: .now()) } }

@@ -38,6 +38,13 @@ public struct Store: Sendable {
         return store
     }
 
+    /// The chunks as the nodes have stored them, for a check.
+    var storedChunks: any ChunkSource {
+        guard var chunks = chunkSource as? RoutedChunks else { return chunkSource }
+        chunks.readsFiles = true
+        return chunks
+    }
+
     /// When a call that begins now gives up.
     var deadline: NIODeadline { .now() + timeout }
 

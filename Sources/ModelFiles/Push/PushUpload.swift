@@ -50,7 +50,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
     /// How often another site has taken over. Each time, every step of the push may try once more.
     var moves: Int { state.withLock { $0.moves } }
 
-    private var isPublished: Bool { state.withLock { $0.opening == .published } }
+    var isPublished: Bool { state.withLock { $0.opening == .published } }
 
     // MARK: Steps
 

@@ -130,6 +130,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
 
     private mutating func run(_ findBase: BaseFinder) async throws(HoldfastError) -> PushResult {
         try await upload.begin()
+        let wasPublished = upload.isPublished
         base = await findBase().map { ($0, ChunkPairs(of: $1)) }
         let manifest = try await transferFiles()
         let encoded = manifest.encoded()
@@ -140,7 +141,13 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         let tail = ManifestChunks(encoded)
         try await place(tail)
         try await input.confirm(manifest)  // Keeps (3).
-        return try await publish(tail)
+        var result = try await publish(tail)
+        if wasPublished {
+            let text =
+                "This upload became \(result.model.reference) earlier, so nothing was sent, checked or changed now. "
+            result.warnings.append(PushWarning(.notChecked, text + "To repair it, push without the upload's ID."))
+        }
+        return result
     }
 
     /// Publishes once the node has every chunk; looks again when the node that had them was lost meanwhile.

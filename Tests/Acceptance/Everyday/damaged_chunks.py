@@ -29,6 +29,11 @@ def has_tensor(node, weights, number):
         return False
 
 
+def block_quarantine(node):
+    (node.directory / "quarantine").rmdir()
+    (node.directory / "quarantine").touch()
+
+
 def slow_down(world, node, *files):
     """A check of a tensor's file takes about six seconds, as with a bad sector."""
     if os.geteuid():
@@ -170,9 +175,29 @@ def test_a_node_sends_good_bytes_after_it_has_repaired_a_file_in_place(world):
     site("model", "push", "m", model)
     all_nodes_hold(site, weights)
     damage(weights.chunk_file(node, 2))
-    (node.directory / "quarantine").rmdir()
-    (node.directory / "quarantine").touch()
+    block_quarantine(node)
     site("model", "pull", "m", world.path("first"), status=None, HOLDFAST_ENDPOINT=node.endpoint)
     until("the node had the chunk", lambda: has_tensor(node, weights, 2), 60)
     site("model", "pull", "m", second := world.path("second"), HOLDFAST_ENDPOINT=node.endpoint)
     same(files_in(second), files_in(model), "the files are")
+
+
+def test_a_node_that_cannot_move_its_damaged_file_still_tells_the_others(world):
+    site, weights = world.site(3), Weights(world, 4)
+    model, first = weights.save(), site.leader()
+    site("model", "push", "m", model)
+    all_nodes_hold(site, weights)
+    block_quarantine(first)
+    for node in site.nodes:
+        damage(weights.chunk_file(node, 2))
+    site("model", "push", "n", model, HOLDFAST_ENDPOINT=first.endpoint)
+    expect(sum(has_tensor(node, weights, 2) for node in site.nodes) >= 2, "no quorum has the chunk after the push")
+
+
+def test_verify_reads_the_files_of_a_version_that_was_just_pulled(world):
+    """The node still has the compressed chunks in its memory."""
+    site, weights = world.site(), Weights(world, 3)
+    site("model", "push", "m", weights.save())
+    site.pull("m")
+    damage(weights.chunk_file(site.nodes[0], 0))
+    site("model", "verify", "m", status=3, says="missing on every node")

@@ -164,7 +164,7 @@ extension Store {
     public func verify(
         _ reference: ModelReference, progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
-        try await Puller.verify(try await resolve(reference), from: chunkSource, progress: progress)
+        try await Puller.verify(try await resolve(reference), from: storedChunks, progress: progress)
     }
 
     /// The versions of one model, or of all. Partial versions are left out.

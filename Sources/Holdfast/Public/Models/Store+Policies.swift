@@ -69,7 +69,7 @@ extension Store {
                 .invalidArgument,
                 "No policy names a signer for \(reference.name). Give a key or a certificate with --signer.")
         }
-        var result = try await Puller.verify(model.version, from: chunkSource, progress: progress)
+        var result = try await Puller.verify(model.version, from: storedChunks, progress: progress)
         // Only a signature in the version is known to be as old as the version.
         let isOwn = signature.map { model.manifest.files.map(\.sha256).contains(SHA256.digest(of: $0)) } ?? true
         let question = SignatureQuestion(
