@@ -235,7 +235,12 @@ struct ChunkGate: Sendable {
             throw ChunkFault.quarantined(parts.identity.node)
         }
         return try await keeper.readers.run { () throws(HoldfastError) in
-            var rights = rights
+            let (table, time) = (parts.state.access, WallClock.milliseconds)
+            // The token may have ended since the request came. Without its rights, the chunk would seem to be missing.
+            if sender.token != nil, let refusal = table.refusal(of: .clients, for: sender.who, at: time) {
+                throw HoldfastError(refusal)
+            }
+            var rights = ChunkRights(of: sender, in: table, at: time)
             return try keeper.rows { rows in try body(&rights, ReadPoint(try AppliedState(loading: rows)), rows) }
         }
     }

@@ -176,6 +176,13 @@ extension ClusterTests {
                 try await cluster.agree()
                 let ended = await refusal { _ = try await model.tensor("t1") }
                 #expect(ended?.code == .unauthenticated)
+                // The same for a request that the connection had let in just before.
+                let gate = ChunkGate(
+                    parts: try #require(cluster.node(cluster.running[0]).member).service.parts,
+                    sender: Sender(.token(try #require(TokenID(token.id)))))
+                let get = ChunkGet(id: material.root, model: first.model.reference)
+                let late = await refusal { _ = try await gate.allow(get, running: [], deadline: admin.deadline) }
+                #expect(late?.code == .unauthenticated)
             }
         }
 
