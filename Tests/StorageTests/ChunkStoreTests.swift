@@ -276,6 +276,13 @@ import Testing
         #expect(try store.verify(id) == .whole)
     }
 
+    @Test func `a check reads both files of a chunk that was changing its form`() throws {
+        let id = SHA256.digest(of: [1])
+        for isPacked in [false, true] { try put([2], at: store.path(of: id, isPacked: isPacked)) }
+        #expect(try store.verify(id) != .whole)
+        #expect(try store.size(id) == nil)
+    }
+
     @Test func `a removed chunk is gone, and who opened it keeps its bytes`() throws {
         let id = try write([1, 2, 3])
         let descriptor = try store.open(id).release()

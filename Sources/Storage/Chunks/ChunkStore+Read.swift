@@ -106,9 +106,14 @@ extension ChunkStore {
 
     /// Reads a chunk and compares its digest with its name. A wrong one is moved to the quarantine, never deleted.
     package func verify(_ id: ChunkID) throws(ChunkError) -> ChunkVerdict {
-        // A read can be slow. Meanwhile, another check may move the file, and a writer may bring a good one.
-        if let verdict = try verifyOnce(id) { return verdict }
-        return try verifyOnce(id) ?? .missing
+        var damage: ChunkVerdict?
+        // When a damaged file has gone, another one may stand for the chunk: that of the other form, or a new one.
+        for _ in 0..<3 {
+            guard let verdict = try verifyOnce(id) else { continue }
+            guard case .corrupted = verdict else { return damage ?? verdict }
+            damage = damage ?? verdict
+        }
+        return damage ?? .missing
     }
 
     /// Nil if the file is damaged, but has lost its name during the read.
