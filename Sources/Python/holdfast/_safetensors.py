@@ -9,14 +9,14 @@ import mmap
 import os
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import ml_dtypes
 import numpy as np
 from numpy.typing import NDArray
 
 from . import _torch
-from ._errors import Corrupted, Incompatible, InvalidArgument
+from ._errors import Conflict, Corrupted, Incompatible, InvalidArgument
 
 if TYPE_CHECKING:
     import torch
@@ -123,7 +123,7 @@ class MappedFile(mmap.mmap):
 
 
 def write(tensors: Mapping[str, Any], path: str) -> None:
-    """Writes arrays and PyTorch's tensors. At most one of them is copied at a time."""
+    """Writes arrays and PyTorch's tensors, and fails if one changes meanwhile. At most one is copied at a time."""
     if not tensors:
         raise InvalidArgument("The dict has no arrays, so there is nothing to push.")
     items = [(name, *_typed(name, value)) for name, value in tensors.items()]
@@ -139,12 +139,27 @@ def write(tensors: Mapping[str, Any], path: str) -> None:
         header[name] = {"dtype": dtype, "shape": shape, "data_offsets": [begin, end]}
     text = json.dumps(header, separators=(",", ":")).encode()
     text += b" " * (-len(text) % 8)
-    with open(path, "wb") as file:
-        file.write(len(text).to_bytes(8, "little") + text)
+    with open(path, "w+b") as file:
+        start = file.write(len(text).to_bytes(8, "little") + text)
         for name, _, stored, value in items:
-            if _torch.is_tensor(value):
-                value = _torch.to_integers(name, value).view(stored)
-            file.write(np.ascontiguousarray(value, stored).reshape(-1).view(np.uint8).data)
+            file.write(_bytes_of(name, stored, value))
+        file.seek(start)
+        for name, _, stored, value in items:
+            if not _reads(file, _bytes_of(name, stored, value)):
+                raise Conflict(f"The tensor '{name}' changed during the push, so nothing was published. Push between "
+                               "two training steps, or push a copy.")
+
+
+def _bytes_of(name: str, stored: np.dtype[Any], value: Any) -> memoryview:
+    if _torch.is_tensor(value):
+        value = _torch.to_integers(name, value).view(stored)
+    return np.ascontiguousarray(value, stored).reshape(-1).view(np.uint8).data
+
+
+def _reads(file: BinaryIO, data: memoryview, block: int = 1 << 18) -> bool:
+    """Whether the next bytes of the file are these."""
+    parts = (data[begin:begin + block].tobytes() for begin in range(0, len(data), block))
+    return all(file.read(len(part)) == part for part in parts)
 
 
 def _typed(name: object, value: Any) -> tuple[str, np.dtype[Any], Any]:

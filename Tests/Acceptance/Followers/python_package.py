@@ -95,6 +95,10 @@ def test_python_pushes_files_with_tensors_and_ignores_no_argument(world):
     run(Local(world), "arguments", script=TRAINERS, TMPDIR=world.work)
 
 
+def test_python_refuses_tensors_that_change_during_a_push(world):
+    run(Local(world), "changes", script=TRAINERS)
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["tensors", "modules", "recipe"])
 def test_python_round_trips_with_pytorch(world, name):

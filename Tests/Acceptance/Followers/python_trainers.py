@@ -4,6 +4,7 @@ import os
 import pathlib
 import re
 import sys
+from unittest import mock
 
 import holdfast
 import numpy as np
@@ -15,6 +16,22 @@ DOCS = pathlib.Path(__file__).parents[3] / "Docs/Operations"
 def files_of(model):
     return {str(path.relative_to(model.path)): path.read_bytes() for path in pathlib.Path(model.path).rglob("[!.]*")
             if path.is_file() and path.name != "model.safetensors"}
+
+
+def changes():
+    """A training step runs after the push has read the first tensor. It changes only the last value of each."""
+    store, tensors = holdfast.open("store"), {"a": np.zeros(100_000), "b": np.zeros(100_000)}
+
+    def read(value, dtype):
+        if value is tensors["b"] and not value[-1]:
+            tensors["a"][-1] = tensors["b"][-1] = 1
+        return value
+
+    with mock.patch("numpy.ascontiguousarray", read), raises(holdfast.Conflict, "'a' changed"):
+        store.push("m", tensors)
+    assert not store.versions()
+    model = store.pull(store.push("m", tensors), "m")
+    assert [model[name][-1] for name in "ab"] == [1, 1]
 
 
 def arguments():
