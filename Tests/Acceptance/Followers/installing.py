@@ -38,9 +38,9 @@ def test_pip_says_which_program_it_takes_from_a_git_url(world):
 
 
 def test_the_python_of_the_pages_runs(world):
-    """Each loop ends after its first round here."""
+    """Each loop ends after its first round here. python_trainers.py runs the block that needs PyTorch."""
     (world.work / "weights").mkdir()
     (world.work / "weights/model.safetensors").write_bytes(safetensors({"embeddings.weight": (3, 4)}))
     for page, says in (("README.md", "(3, 4)"), ("Docs/Operations/Python.md", "put jobs/7 b'new'")):
-        script = "".join(block + "    break\n" for block in blocks(page))
+        script = "".join(block + "    break\n" for block in blocks(page) if "state_dict" not in block)
         python(Local(world), script, HOLDFAST_LOCAL="store").end(says=says)
