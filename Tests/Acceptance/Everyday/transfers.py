@@ -35,11 +35,12 @@ def all_nodes_hold(site, weights):
 
 
 def test_the_members_of_both_sites_get_a_step_as_deltas(world):
+    """The leader takes the push. Otherwise it may fetch a whole chunk to inspect it, before its delta has come."""
     primary, standby, weights = world.site(3), world.site(3), Weights(world, 6)
     follow(standby, primary)
     sent = []
     for _ in range(2):
-        primary("model", "push", "m", weights.step().save())
+        primary("model", "push", "m", weights.step().save(), HOLDFAST_ENDPOINT=primary.leader().endpoint)
         await_standby(primary, standby)
         sent.append(bulk_bytes_sent(primary) + bulk_bytes_sent(standby))
     expect(sent[0] > 4 * weights.size, f"only {sent[0]} bytes were counted for the first version")
