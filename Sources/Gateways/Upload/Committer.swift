@@ -167,8 +167,9 @@ struct Committer {
         return try await !branch.vouches(for: head, isFinal: true)
     }
 
-    /// Pushes a version's own files again, which sends the chunks that the cluster has lost. Returns false if
-    /// the branch no longer points at it, as after a failover.
+    /// Pushes the version again to replace its lost chunks.
+    ///
+    /// - Returns: false if the branch no longer points at the version, for example after a failover.
     private func repair(_ version: ModelVersion, from files: [FileSource]) async throws -> Bool {
         var options = PushOptions(version: version.version)
         options.isRepair = true

@@ -14,7 +14,7 @@ struct RoutedChunks: ChunkSource {
     var model: ModelReference?
     /// Whether the version is worth a connection to each node.
     var isLarge = false
-    /// Whether the node must read its files. It may answer a request for a packed chunk from its memory.
+    /// Whether to ask only for raw chunks. A node reads those from its files, but may send packed ones from a cache.
     var readsFiles = false
     /// Whether this source has given a chunk. A transfer that has begun waits longer for the bucket.
     let hasBegun = Mutex<Bool>.Box(false)

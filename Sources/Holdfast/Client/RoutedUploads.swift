@@ -151,7 +151,7 @@ struct RoutedUploads: UploadPlane {
         return error
     }
 
-    /// The ordinals of the chunks that the node lacks. It asks in batches, because a node checks its copies only for those.
+    /// The ordinals of the chunks that the node lacks. A node checks files only for small requests, so it gets batches.
     func lacking(in upload: UploadID, count: Int, checksFiles: Bool = false) async throws(HoldfastError) -> [Int] {
         var ordinals: [Int] = []
         for first in stride(from: 0, to: count, by: ModelLimits.batchChunksMax) {

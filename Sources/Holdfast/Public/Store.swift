@@ -38,7 +38,7 @@ public struct Store: Sendable {
         return store
     }
 
-    /// The chunks as the nodes have stored them, for a check.
+    /// The source for verifying a version. It bypasses the nodes' caches of packed chunks.
     var storedChunks: any ChunkSource {
         guard var chunks = chunkSource as? RoutedChunks else { return chunkSource }
         chunks.readsFiles = true

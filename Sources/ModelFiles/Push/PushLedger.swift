@@ -20,7 +20,7 @@ package final class PushLedger: Sendable {
         case read
         /// It belongs to a file of another version, so the push has no bytes for it.
         case copied
-        /// It was announced as copied, and a later file had its bytes.
+        /// The push announced the chunk without reading it, and then read the same bytes in a later file.
         case readLater
     }
 

@@ -62,8 +62,8 @@ extension Pusher {
         return count
     }
 
-    /// The ordinals of the chunks that the node lacks. It first checks each file that the push could replace, unless it
-    /// did so when the chunk was announced.
+    /// The ordinals of the chunks that the node lacks. The node first hashes the chunks that this push could send again.
+    /// It skips those that it hashed when they were announced.
     private func findLost() async throws(HoldfastError) -> [Int] {
         let isRenewed = upload.lives > 1
         func needsCheck(_ ordinal: Int) -> Bool {
@@ -93,7 +93,7 @@ extension Pusher {
         func position(_ ordinal: Int) -> (Int, UInt64) {
             if case .file(let index, let offset, _) = ledger[ordinal].place { (index, offset) } else { (.max, 0) }
         }
-        // In this order, each stream is opened once for all that it has lost.
+        // Sort by position, so that each stream is opened only once.
         var rest = lost.sorted { position($0) < position($1) }.makeIterator()
         var opened: (index: Int, reader: any PushReader)?
         func next() async throws(HoldfastError) -> Lost? {

@@ -107,7 +107,7 @@ extension ChunkStore {
     /// Reads a chunk and compares its digest with its name. A wrong one is moved to the quarantine, never deleted.
     package func verify(_ id: ChunkID) throws(ChunkError) -> ChunkVerdict {
         var damage: ChunkVerdict?
-        // When a damaged file has gone, another one may stand for the chunk: that of the other form, or a new one.
+        // Check again after damage. The chunk may have a raw and a packed file, or a writer may have replaced it.
         for _ in 0..<3 {
             guard let verdict = try verifyOnce(id) else { continue }
             guard case .corrupted = verdict else { return damage ?? verdict }
@@ -144,7 +144,7 @@ extension ChunkStore {
             }
         } catch {
             damagedInPlace.withLock { $0[id] = path }
-            // Keeps (2). Only the first check fails, so that one such file does not stop the repair of all others.
+            // Keeps (2). Later checks report the chunk as missing. If they threw too, no repair could get past it.
             guard unconfirmed.withLock({ $0.insert(id).inserted }) else { return .missing }
             throw ChunkError(.damagedInPlace, error.sentence(doing: "move a damaged part of a model to the quarantine"))
         }

@@ -112,7 +112,7 @@ extension ChunkStore {
                 if FileTree.isDirectory(path) { _ = try putAside(path, as: id.hex) }
                 try FileTree.rename(temporary, to: path)
             }
-            // Readers would still find a damaged file of the other form.
+            // Raw and packed files have different names, so the rename may have left the damaged file in place.
             if let damaged = damagedInPlace.withLock({ $0[id] }), damaged != path { try FileTree.remove(damaged) }
             damagedInPlace.withLock { $0[id] = nil }
             return true

@@ -35,7 +35,7 @@ public struct PushOptions: Sendable {
     package var isCopy = false
     /// For a push of streams: as `Publication.needsListing`.
     package var needsListing = false
-    /// For a push of streams: fails with `preconditionFailed` unless `version` exists.
+    /// Whether a push of streams may only repair `version`. If that is gone, it fails with `preconditionFailed`.
     package var isRepair = false
 
     /// Options for one push.
