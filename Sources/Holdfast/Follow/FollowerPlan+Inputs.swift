@@ -26,7 +26,8 @@ extension FollowerPlan {
         // A rollback may return to the version that a rollout has just brought.
         let hasReturned = isRestored && before?.named?.identity != wanted.identity
         guard old?.identity != wanted.identity || new.isRollback || hasReturned else { return }
-        let isPrevious = admission == nil && wanted.identity == disk.previous?.identity
+        let isProven = !position.needsReader(wanted.identity)  // Keeps (7).
+        let isPrevious = admission == nil && wanted.identity == disk.previous?.identity && isProven
         guard let old, let before else {
             let isOlder = disk.current.map { ModelName.precedes(wanted.version, $0.version) } == true
             trusted = (isRestored && disk.current != nil) || (isPrevious && isOlder) ? wanted.identity : nil
@@ -37,7 +38,8 @@ extension FollowerPlan {
             wanted.revision < old.revision, before.rollout != nil && old.identity == before.next?.identity
         )
         wentBack = new.isRollback || isRestored || isOut || isOlder || wanted.identity == position.accepted
-        let returns = isRestored || (isOlder && isPrevious) || (isOut && wanted.identity == before.named?.identity)
+        let returns =
+            isRestored || (isOlder && isPrevious) || (isOut && isProven && wanted.identity == before.named?.identity)
         trusted = returns ? wanted.identity : nil
         if hasReturned {
             setbacks.clear(wanted.identity)
@@ -80,25 +82,35 @@ extension FollowerPlan {
         guard let (ended, since, isCancelled) = job.take() else { return }
         disk = new
         if let error, noteRemoval(error) { return }
+        // Keeps (7), also if the job was cancelled.
+        defer {
+            if let identity = new.current?.identity, new.position?.needsReader(identity) == true {
+                position.setNeedsReader(identity)
+            }
+        }
         switch ended {
         case .reopen: if let error { stop(error) } else { adopt(new) }
         case .switchTo(let version, let moved, let standingSince):
             if let error, error.code != .outcomeUnknown {
                 guard !isCancelled, standingSince == nil else { return }
-                whole[version.root] = nil
+                if error.isOfReader {
+                    refuse(version.identity, in: version.identity == goal?.next?.identity ? admission?.id : nil, error)
+                    if isBarred(version) { return }
+                } else {
+                    whole[version.root] = nil
+                }
                 return fail(version.identity, version.version, error, pauseMax: Setbacks.fetchPause, now: now)
             }
             if let error { tell(.notice, error.message) }
             (position, health, isMisplaced, due.quiet) = (moved, HealthWatch(), false, now + Self.quiet)
-            position.hasReaders = new.position?.hasReaders
             if served == nil, let current = new.current, new.position?.accepted == current.identity {
                 position.alias = new.position?.alias
                 return accepted(current, true, nil, isCancelled: false, now: now)
             }
             duty = isCancelled && served == nil ? .retreat(nil) : .trial
         case .accept(let version, let isTrial, _):
+            if readers != .nobody || error?.isOfReader == true { position.setNeedsReader(version.identity) }
             accepted(version, isTrial, error, isCancelled: isCancelled, now: now)
-            if readers != .nobody, error == nil, !isCancelled { position.hasReaders = true }
         case .pointBack: pointedBack(error, now: now)
         case .check(let version):
             let isLate = now - since >= settings.check.timeout
@@ -126,7 +138,9 @@ extension FollowerPlan {
         if var error {
             guard !isNew else {
                 // The version that a rollback has left may have wrecked the engine. It must not bar the way back.
-                if !isCancelled || error.isOfReader, version.identity != trusted { refuse(version, error) }
+                if !isCancelled || error.isOfReader, version.identity != trusted {
+                    refuse(version.identity, in: rolloutInForce, error)
+                }
                 return duty = .retreat((version, error))
             }
             // The version before this one may be the very one that was rolled back.
@@ -142,11 +156,12 @@ extension FollowerPlan {
         duty = isTrial ? .announce : nil
     }
 
-    /// Records that the version in force must not be served. Keeps (6).
-    private mutating func refuse(_ version: ServedVersion, _ error: HoldfastError) {
+    /// Records that a version must not be served. Keeps (6).
+    private mutating func refuse(_ identity: String, in rollout: UInt64?, _ error: HoldfastError) {
         if let known = position.refusal?.rollout, known == goal?.rollout?.id { return }
-        position.refusal = .init(identity: version.identity, rollout: rolloutInForce, reason: error.message)
-        position.refusal?.isOfReader = error.isOfReader
+        let wasOfCommand = position.refusal.map { $0.identity == identity && !$0.isOfReader } == true
+        position.refusal = .init(identity: identity, rollout: rollout, reason: error.message)
+        position.refusal?.isOfReader = error.isOfReader && !wasOfCommand
     }
 
     private mutating func pointedBack(_ error: HoldfastError?, now: Time) {
@@ -162,7 +177,7 @@ extension FollowerPlan {
         (position.accepted, position.isCommandOwed) = (
             disk.current?.identity, settings.hasCommand || isStandIn
         )
-        (duty, health, position.rollout, position.hasReaders) = (.restore, HealthWatch(), nil, nil)
+        (duty, health, position.rollout) = (.restore, HealthWatch(), nil)
         guard let version = failure?.version, var reason = failure?.error else { return }
         reason.message += disk.current.map { " Version \($0.version) is in force again." } ?? " No version is in force."
         fail(version.identity, version.version, reason, pauseMax: Setbacks.commandPause, now: now)
@@ -172,16 +187,18 @@ extension FollowerPlan {
         _ version: ServedVersion, _ error: HoldfastError?, began: Time, readers: ReadersAnswer, now: Time
     ) {
         var (error, rules) = (error, settings.check)
-        if error == nil {
-            let isRolledOut = rolloutInForce != nil
-            if readers != .nobody || !isRolledOut { position.hasReaders = readers == .nobody ? nil : true }
+        if rolloutInForce != nil {
+            // Without a check of its own, only readers can have caused an error.
+            if readers != .nobody || error.map({ $0.isOfReader || !settings.hasCheck }) == true {
+                position.setNeedsReader(version.identity)
+            }
             // The new version may have killed them.
-            if position.hasReaders == true, readers != .passed, isRolledOut {
+            if error == nil, position.needsReader(version.identity), readers != .passed {
                 error = HoldfastError(.preconditionFailed, "All readers that checked this version have ended.")
             }
         }
         // The grace is for an engine that is loading, and readers do not ask the engine.
-        if position.hasReaders == true, !settings.hasCheck { rules.grace = .zero }
+        if !settings.hasCheck { rules.grace = .zero }
         let (before, hasChecked) = (health.failure, settings.hasCheck || readers != .nobody || error != nil)
         health.note(error, began: began, hasChecked: hasChecked, rules, now: now)
         guard let failure = health.failure else {
@@ -193,7 +210,7 @@ extension FollowerPlan {
             if before == nil { tell(.notice, "Version \(version.version) stays in force. \(failure.message)") }
             return
         }
-        refuse(version, failure)
+        refuse(version.identity, in: rolloutInForce, failure)
         (position.accepted, duty) = (nil, .retreat((version, failure)))
     }
 

@@ -15,6 +15,9 @@ extension FollowerPlan {
             behindSince = now
         }
         if let named = goal?.named, served?.identity == named.identity { position.rollout = nil }
+        if let served, position.rollout == nil, rolloutInForce == nil {
+            position.setNeedsReader(served.identity, false)
+        }
         if ending == nil {
             arrangeJob(now: now)
             endIfReady(now: now)
@@ -80,11 +83,11 @@ extension FollowerPlan {
 
     /// Settles the version in force. Keeps (2).
     private mutating func urgentJob(now: Time) -> Job? {
-        // A crash must find what was accepted or refused, and whether readers check a rollout's version.
+        // A crash must find what was accepted or refused, and what needs a reader.
         let saved = disk.position
         if let job = saveJob(now: now),
             saved?.accepted != position.accepted || saved?.refusal != position.refusal
-                || (position.rollout != nil && saved?.hasReaders != position.hasReaders)
+                || saved?.needingReader != position.needingReader
         {
             return job
         }
@@ -135,7 +138,8 @@ extension FollowerPlan {
         // Nobody has a say then, so neither a stop nor a crash may take it back.
         if !settings.hasCommand, version.identity == trusted { moved.accepted = version.identity }
         moved.rollout = version.identity == goal?.next?.identity ? admission?.id : nil
-        (moved.hasReaders, overtaken, duty) = (nil, nil, nil)
+        if version.identity == trusted { moved.setNeedsReader(version.identity, false) }
+        (overtaken, duty) = (nil, nil)
         return .switchTo(version, moved, standingSince: standingSince)
     }
 

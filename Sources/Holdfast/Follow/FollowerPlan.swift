@@ -15,6 +15,7 @@ internal import ReplicaCore
 /// 5. Moves forward end one fetch at most, until the follower has caught up. A move back ends whatever serves the
 ///    version that it leaves.
 /// 6. A version that was refused in a rollout does not come into force again in that rollout.
+/// 7. Once readers could check a version, only a reader or a rollback gets it accepted, also after a restart.
 struct FollowerPlan {
     /// The time since the follower's start.
     typealias Time = Duration
@@ -63,7 +64,7 @@ struct FollowerPlan {
         /// Opens the directory again, after somebody has removed it.
         case reopen
         /// With `standingSince`, it first makes sure that nobody has taken the version back after this revision.
-        /// It fails if the position says that a reader has refused the version, and no reader is there to check again.
+        /// It fails if the version needs a reader, and none is there.
         /// Without a command or a checking reader, the switch also accepts the version. That saves one fsync.
         case switchTo(ModelVersion, FollowerPosition, standingSince: Revision?)
         /// Runs the command: as a trial after a switch, or because it is owed. The readers' checks may come first.
@@ -197,7 +198,7 @@ struct FollowerPlan {
     /// version that a reader has refused, because no reader runs yet to check it again.
     func isBarred(_ version: ModelVersion) -> Bool {
         guard let refusal = position.refusal, refusal.identity == version.identity else { return false }
-        if settings.endsWhenReady { return served != nil && (refusal.isOfReader || isStandIn) }
+        if settings.endsWhenReady { return served != nil && (position.needsReader(version.identity) || isStandIn) }
         return isStandIn && !refusal.isOfReader
     }
 

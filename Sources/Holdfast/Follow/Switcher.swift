@@ -128,18 +128,18 @@ actor Switcher {
                 directory = try await open()
             case .switchTo(let version, var position, let standingSince):
                 if let standingSince { try await requireStanding(version, since: standingSince) }
-                if let refusal = position.refusal, refusal.isOfReader, refusal.identity == version.identity,
-                    try await !directory.hasCheckers()
-                {
-                    throw HoldfastError(.preconditionFailed, refusal.reason + " No reader is there to check it again.")
+                if try await directory.hasCheckers() {
+                    position.setNeedsReader(version.identity)
+                } else if position.needsReader(version.identity), position.accepted != version.identity {
+                    throw position.lackOfReader(version.identity)
                 }
                 // This only looks whether somebody has touched the files.
                 try await directory.prepare(version, from: store.chunkSource)
-                if !position.isCommandOwed, position.refusal == nil, try await directory.isUnchecked() {
+                if !position.isCommandOwed, position.refusal == nil, !position.needsReader(version.identity),
+                    try await directory.isUnchecked()
+                {
                     (position.accepted, position.alias) = (version.identity, plan.settings.alias)
                 }
-                // The trial may kill them together with the follower.
-                if position.rollout != nil, try await directory.hasCheckers() { position.hasReaders = true }
                 try Task.checkCancellation()
                 try await directory.switchTo(version, position: position)
             case .accept(let version, _, let asksReaders):

@@ -37,15 +37,12 @@ struct Checkers: Sendable {
 
     init(_ home: FollowerHome) { self.home = home }
 
-    /// Puts the question, and returns who must answer it.
-    func ask(about version: ServedVersion) throws(HoldfastError) -> [String] {
-        let living = try living(checking: version.root)
-        guard !living.isEmpty else { return [] }
+    /// Puts the question. All readers that lived before this call will see it.
+    func ask(about version: ServedVersion) throws(HoldfastError) {
         let question = Question(
             id: id, name: version.name, version: version.version, root: version.root, path: home.place(of: version.id))
         try home.own.write(Array(try JSONForm.encode(question).readableBytesView), to: "question.new")
         try home.own.move("question.new", to: "question", in: home.own, replacing: true)
-        return living
     }
 
     /// The readers that check. It removes the files of the dead, and throws if one has died of this root.

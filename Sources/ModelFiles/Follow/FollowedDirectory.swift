@@ -100,6 +100,10 @@ package final class FollowedDirectory: Sendable {
             }
             (state.current, state.previous, state.position) = (current, saved.previous, saved.position)
             state.twin = saved.twin
+        } else if let position = saved?.position {
+            // No version is in force, perhaps because the first one was refused.
+            state.position = saved?.reference == state.reference ? position : FollowerPosition(revision: 0)
+            state.position?.needingReader = position.needingReader
         }
         // A pointer that has lost its state stays, because engines use it. The next switch gives it a name again.
         let (pointer, isUnsettled) = (try home.pointer(), try FollowerState.isUnsettled(in: home))
@@ -239,11 +243,23 @@ package final class FollowedDirectory: Sendable {
     }
 
     /// Lets the readers check a version, and throws if one refuses it.
-    package func askCheckers(about version: ServedVersion, patience: Duration) async throws(HoldfastError)
-        -> ReadersAnswer
-    {
+    ///
+    /// - Parameter isTrial: if there are readers, it first saves that the version needs one.
+    package func askCheckers(
+        about version: ServedVersion, patience: Duration, isTrial: Bool = false
+    ) async throws(HoldfastError) -> ReadersAnswer {
         let (checkers, end) = (Checkers(home), ContinuousClock.now + patience)
-        var silent = try await change { () throws(HoldfastError) in try checkers.ask(about: version) }
+        var silent = try await change { () throws(HoldfastError) -> [String] in
+            let living = try checkers.living(checking: version.root)
+            guard !living.isEmpty else { return [] }
+            var state = self.memory.withLock { $0.state }
+            if isTrial, state.position?.needsReader(version.identity) == false {
+                state.position?.setNeedsReader(version.identity)
+                try self.commit(state, movingPointer: false)
+            }
+            try checkers.ask(about: version)
+            return living
+        }
         var result: ReadersAnswer = silent.isEmpty ? .nobody : .ended
         while !silent.isEmpty {
             guard .now < end, (try? await Task.sleep(for: .milliseconds(20))) != nil else {
@@ -255,21 +271,20 @@ package final class FollowedDirectory: Sendable {
         return result
     }
 
-    /// The same before a version is accepted. Once readers were asked or have refused it, only a reader can accept it.
+    /// The same before a version is accepted. It also throws if the version needs a reader, and none passes it.
     package func askCheckersFirst(about version: ServedVersion, patience: Duration) async throws(HoldfastError)
         -> ReadersAnswer
     {
         let answer: ReadersAnswer
         do throws(HoldfastError) {
-            answer = try await askCheckers(about: version, patience: patience)
+            answer = try await askCheckers(about: version, patience: patience, isTrial: true)
         } catch {
             let isRefusal = error.code == .preconditionFailed && error.details.isEmpty && !Task.isCancelled
             throw isRefusal ? .ofReader(error.message) : error
         }
         if answer == .ended { throw .ofReader("All readers have ended during their checks.") }
-        if answer == .nobody, let refusal = position?.refusal, refusal.isOfReader, refusal.identity == version.identity
-        {
-            throw .ofReader(refusal.reason)
+        if answer == .nobody, let position, position.needsReader(version.identity) {
+            throw position.lackOfReader(version.identity)
         }
         return answer
     }

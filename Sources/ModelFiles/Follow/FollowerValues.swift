@@ -1,3 +1,5 @@
+package import HoldfastBase
+
 /// How a follower arranges its directory, so that an engine finds the version in force.
 public struct FollowerLayout: RawRepresentable, CaseIterable, Sendable, Hashable {
     /// The link `DIR/current` names the version in force.
@@ -59,8 +61,9 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
     /// The rollout that has brought the version in force, until the alias names that version.
     package var rollout: UInt64?
     package var refusal: Refusal?
-    /// Readers were asked to check the version in force.
-    package var hasReaders: Bool?
+    /// The versions that only a reader can accept, the newest last. A version is listed from the moment at which readers
+    /// could check it, until it is accepted outside a rollout.
+    package var needingReader: [String]?
 
     /// The last version that has failed its trial or its check.
     package struct Refusal: Codable, Sendable, Equatable {
@@ -68,7 +71,7 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
         /// The rollout that has brought it.
         package var rollout: UInt64?
         package var reason: String
-        /// A reader's check has refused it, so only a reader's check can accept it.
+        /// Only readers have refused it, and not the follower's own command or check.
         package var isOfReader = false
 
         package init(identity: String, rollout: UInt64?, reason: String) {
@@ -79,5 +82,23 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
     package init(revision: UInt64, accepted: String? = nil) {
         self.revision = revision
         self.accepted = accepted
+    }
+
+    package func needsReader(_ identity: String) -> Bool { needingReader?.contains(identity) == true }
+
+    /// The list keeps the last 100, so that the state fits into the room that is reserved for it.
+    package mutating func setNeedsReader(_ identity: String, _ isNeeded: Bool = true) {
+        guard needsReader(identity) != isNeeded else { return }
+        let list = (needingReader ?? []).filter { $0 != identity } + (isNeeded ? [identity] : [])
+        needingReader = list.isEmpty ? nil : Array(list.suffix(100))
+    }
+
+    /// The error for a version that needs a reader and has none.
+    package func lackOfReader(_ identity: String) -> HoldfastError {
+        let lack = "No reader is there to check it again."
+        guard let refusal, refusal.identity == identity else {
+            return .ofReader("Readers have checked this version before, and it did not stay in force. " + lack)
+        }
+        return .ofReader(refusal.reason.hasSuffix(lack) ? refusal.reason : "\(refusal.reason) \(lack)")
     }
 }

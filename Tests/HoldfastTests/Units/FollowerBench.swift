@@ -22,7 +22,7 @@ struct FollowerBench {
     static let failure = HoldfastError(.preconditionFailed, "It failed.")
 
     var dice: Dice
-    var settings = FollowerPlan.Settings(model: "m", alias: "prod", hasCommand: true)
+    var settings = FollowerPlan.Settings(model: "m", alias: "prod", hasCommand: true, hasCheck: true)
     var plan: FollowerPlan
     var (tick, born) = (0, 0)
     var (fetchTicks, commandTicks) = (3, 2)
