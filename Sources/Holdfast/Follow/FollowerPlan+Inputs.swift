@@ -82,12 +82,7 @@ extension FollowerPlan {
         guard let (ended, since, isCancelled) = job.take() else { return }
         disk = new
         if let error, noteRemoval(error) { return }
-        // Keeps (7), also if the job was cancelled.
-        defer {
-            if let identity = new.current?.identity, new.position?.needsReader(identity) == true {
-                position.setNeedsReader(identity)
-            }
-        }
+        adoptNeedOfReader()
         switch ended {
         case .reopen: if let error { stop(error) } else { adopt(new) }
         case .switchTo(let version, let moved, let standingSince):
@@ -103,6 +98,7 @@ extension FollowerPlan {
             }
             if let error { tell(.notice, error.message) }
             (position, health, isMisplaced, due.quiet) = (moved, HealthWatch(), false, now + Self.quiet)
+            adoptNeedOfReader()
             if served == nil, let current = new.current, new.position?.accepted == current.identity {
                 position.alias = new.position?.alias
                 return accepted(current, true, nil, isCancelled: false, now: now)
@@ -127,6 +123,12 @@ extension FollowerPlan {
         }
     }
 
+    /// A job saves that the version in force needs a reader before it asks one. Keeps (7), also if the job is cancelled.
+    private mutating func adoptNeedOfReader() {
+        guard let identity = disk.current?.identity, disk.position?.needsReader(identity) == true else { return }
+        position.setNeedsReader(identity)
+    }
+
     /// Keeps (2) and (3).
     private mutating func accepted(
         _ version: ServedVersion, _ isTrial: Bool, _ error: HoldfastError?, isCancelled: Bool, now: Time
@@ -149,6 +151,9 @@ extension FollowerPlan {
         } else {
             (position.accepted, position.isCommandOwed) = (version.identity, isStandIn)
             if position.refusal?.identity == version.identity { position.refusal = nil }
+            if isNew, position.rollout == nil, rolloutInForce == nil {
+                position.setNeedsReader(version.identity, false)
+            }
             if isNew || version.identity == wanted?.identity { position.alias = settings.alias }
             setbacks.clear(version.identity, Setbacks.owed)
             (behindSince, health) = (isNew ? nil : behindSince, HealthWatch())
@@ -188,10 +193,7 @@ extension FollowerPlan {
     ) {
         var (error, rules) = (error, settings.check)
         if rolloutInForce != nil {
-            // Without a check of its own, only readers can have caused an error.
-            if readers != .nobody || error.map({ $0.isOfReader || !settings.hasCheck }) == true {
-                position.setNeedsReader(version.identity)
-            }
+            if readers != .nobody || error?.isOfReader == true { position.setNeedsReader(version.identity) }
             // The new version may have killed them.
             if error == nil, position.needsReader(version.identity), readers != .passed {
                 error = HoldfastError(.preconditionFailed, "All readers that checked this version have ended.")

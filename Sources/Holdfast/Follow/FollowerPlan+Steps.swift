@@ -14,9 +14,9 @@ extension FollowerPlan {
         } else if behindSince == nil {
             behindSince = now
         }
-        if let named = goal?.named, served?.identity == named.identity { position.rollout = nil }
-        if let served, position.rollout == nil, rolloutInForce == nil {
-            position.setNeedsReader(served.identity, false)
+        if let named = goal?.named, served?.identity == named.identity {
+            position.rollout = nil
+            if rolloutInForce == nil { position.setNeedsReader(named.identity, false) }
         }
         if ending == nil {
             arrangeJob(now: now)

@@ -129,7 +129,7 @@ actor Switcher {
             case .switchTo(let version, var position, let standingSince):
                 if let standingSince { try await requireStanding(version, since: standingSince) }
                 if try await directory.hasCheckers() {
-                    position.setNeedsReader(version.identity)
+                    position.setNeedsReader(version.identity, version.identity != plan.trusted)
                 } else if position.needsReader(version.identity), position.accepted != version.identity {
                     throw position.lackOfReader(version.identity)
                 }
@@ -150,7 +150,8 @@ actor Switcher {
             case .pointBack: try await directory.switchBack()
             case .check(let version):
                 try await options.check?(version)
-                readers = try await directory.askCheckers(about: version, patience: options.checkTimeout)
+                readers = try await directory.askCheckers(
+                    about: version, patience: options.checkTimeout, isBinding: plan.rolloutInForce != nil)
             case .save(let position): try await directory.save(position)
             case .inspect: try await keepInPlace()
             }

@@ -244,16 +244,16 @@ package final class FollowedDirectory: Sendable {
 
     /// Lets the readers check a version, and throws if one refuses it.
     ///
-    /// - Parameter isTrial: if there are readers, it first saves that the version needs one.
+    /// - Parameter isBinding: if there are readers, it first saves that the version needs one.
     package func askCheckers(
-        about version: ServedVersion, patience: Duration, isTrial: Bool = false
+        about version: ServedVersion, patience: Duration, isBinding: Bool
     ) async throws(HoldfastError) -> ReadersAnswer {
         let (checkers, end) = (Checkers(home), ContinuousClock.now + patience)
         var silent = try await change { () throws(HoldfastError) -> [String] in
             let living = try checkers.living(checking: version.root)
             guard !living.isEmpty else { return [] }
             var state = self.memory.withLock { $0.state }
-            if isTrial, state.position?.needsReader(version.identity) == false {
+            if isBinding, state.position?.needsReader(version.identity) == false {
                 state.position?.setNeedsReader(version.identity)
                 try self.commit(state, movingPointer: false)
             }
@@ -277,7 +277,7 @@ package final class FollowedDirectory: Sendable {
     {
         let answer: ReadersAnswer
         do throws(HoldfastError) {
-            answer = try await askCheckers(about: version, patience: patience, isTrial: true)
+            answer = try await askCheckers(about: version, patience: patience, isBinding: true)
         } catch {
             let isRefusal = error.code == .preconditionFailed && error.details.isEmpty && !Task.isCancelled
             throw isRefusal ? .ofReader(error.message) : error

@@ -122,7 +122,7 @@ class Checker:
             result = self._check(model)
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
                 error = f"It returned a {type(result).__name__} object, which nobody runs. Return True or False."
-            elif result is not None and not result:
+            elif (result is not None and not result) or (isinstance(result, tuple) and result[0] is False):
                 error = f"It returned {result!r}."
         except BaseException as failure:  # Whatever the caller's code raises refuses the version.
             error = f"{type(failure).__name__}: {failure}"[:1000].rstrip(".") + "."
