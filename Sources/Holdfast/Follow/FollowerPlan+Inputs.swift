@@ -30,7 +30,8 @@ extension FollowerPlan {
         let isPrevious = admission == nil && wanted.identity == disk.previous?.identity && isProven
         guard let old, let before else {
             let isOlder = disk.current.map { ModelName.precedes(wanted.version, $0.version) } == true
-            trusted = (isRestored && disk.current != nil) || (isPrevious && isOlder) ? wanted.identity : nil
+            let isBack = isPrevious && (isOlder || position.rollout != nil)
+            trusted = (isRestored && disk.current != nil) || isBack ? wanted.identity : nil
             return abandonAll(but: wanted)
         }
         // Keeps (5).

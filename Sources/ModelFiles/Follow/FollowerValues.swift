@@ -95,7 +95,7 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
 
     /// The error for a version that needs a reader and has none.
     package func lackOfReader(_ identity: String) -> HoldfastError {
-        let lack = "No reader is there to check it again."
+        let lack = "No reader is there to check it again. Start one, or use a new directory."
         guard let refusal, refusal.identity == identity else {
             return .ofReader("Readers have checked this version before, and it did not stay in force. " + lack)
         }

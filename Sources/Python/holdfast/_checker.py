@@ -14,7 +14,7 @@ import os
 import threading
 import uuid
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence, Set
 
 from ._child import Document
 from ._errors import PermissionDenied, log
@@ -122,7 +122,9 @@ class Checker:
             result = self._check(model)
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
                 error = f"It returned a {type(result).__name__} object, which nobody runs. Return True or False."
-            elif (result is not None and not result) or (isinstance(result, tuple) and result[0] is False):
+            elif isinstance(result, (Sequence, Mapping, Set)):  # Such as (False, "why"), which Python takes for true.
+                error = f"It returned a {type(result).__name__}, which is no verdict. Return True or False."
+            elif result is not None and not result:
                 error = f"It returned {result!r}."
         except BaseException as failure:  # Whatever the caller's code raises refuses the version.
             error = f"{type(failure).__name__}: {failure}"[:1000].rstrip(".") + "."

@@ -231,6 +231,17 @@ private typealias Bench = FollowerBench
         #expect(bench.hasEnded && bench.current == 1 && (bench.plan.ending?.failure == nil) == isRollback)
     }
 
+    @Test func `the way back from a rollout that ended during a stop is trusted, whatever its name`() {
+        var bench = Bench()
+        bench.move(to: 2)
+        bench.run(20)
+        bench.roll(7, to: 1, admits: true)
+        bench.run(20)
+        (bench.goal.next, bench.goal.rollout) = (nil, nil)
+        bench.restart()
+        #expect(bench.current == 1 && bench.plan.trusted == Bench.version(2).identity)
+    }
+
     @Test func `a rollout that is being undone reaches no new follower`() {
         var bench = Bench.serving()
         (bench.goal.next, bench.goal.rollout) = (Bench.version(2), RolloutReach(id: 7, reach: .max, isUndoing: true))
