@@ -83,7 +83,8 @@ import Testing
         drive.run(200)
         drive.gaps = ["site": .max]
         drive.run(70_000)
-        #expect(drive.reaches == [1, nil] && drive.rollout.progress.reason.hasSuffix("site"))
+        #expect(drive.reaches == [1, nil] && drive.rollout.progress.reason.contains("deadline. site"))
+        #expect(drive.rollout.progress.reason.hasSuffix("may still have the new version."))
     }
 
     @Test func `a new leader begins the soak again`() {

@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
-import inspect
 import json
 import os
 import threading
 import uuid
 import weakref
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Callable
 
 from ._child import Document
 from ._errors import PermissionDenied, log
@@ -120,10 +119,9 @@ class Checker:
         try:
             model = Model(version["path"], version["name"], *identity, hold=Hold(version["path"]))
             result = self._check(model)
-            if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
-                error = f"It returned a {type(result).__name__} object, which nobody runs. Return True or False."
-            elif isinstance(result, (Sequence, Mapping, Set)):  # Such as (False, "why"), which Python takes for true.
-                error = f"It returned a {type(result).__name__}, which is no verdict. Return True or False."
+            # Python takes an exit status, a future or (False, "why") for true. Booleans of NumPy and PyTorch count.
+            if result is not None and not str(getattr(result, "dtype", type(result).__name__)).endswith("bool"):
+                error = f"It returned a {type(result).__name__} object, which is no verdict. Return True or False."
             elif result is not None and not result:
                 error = f"It returned {result!r}."
         except BaseException as failure:  # Whatever the caller's code raises refuses the version.

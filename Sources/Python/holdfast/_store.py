@@ -135,8 +135,8 @@ class Store:
         this works with the cluster down. Errors are raised until the first version is there. Later ones are logged,
         and following goes on. With `stale`, it follows a standby without asking the primary.
 
-        `check(model)` runs in a thread before a version is yielded. If it raises or returns False, no process gets that
-        version. It then runs every `check_every` seconds (5). A refusal, or three failures in a row, undo a rollout.
+        `check(model)` runs in a thread before a version is yielded. Unless it returns True or None, no process gets
+        that version. It then runs every `check_every` seconds (5). A refusal or three failures in a row undo a rollout.
         `name` and `group` are those of the follower, if this process runs it.
         """
         self._require_open()

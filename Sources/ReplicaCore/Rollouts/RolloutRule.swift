@@ -67,7 +67,7 @@ package struct RolloutRule: Sendable {
         let count = UInt64(Set(present.map(\.id)).count)
         let size = Int(options.isPercent ? max(1, count * options.atOnce / 100) : options.atOnce)
         if progress.state == .undoing {
-            return retreat(progress, fleet.members, by: size, spent >= options.deadlineMilliseconds)
+            return retreat(progress, fleet, by: size, spent >= options.deadlineMilliseconds)
         }
         func undo(_ reason: String) -> Rollout.Progress {
             var back = progress.undoing(because: reason)
@@ -133,10 +133,10 @@ package struct RolloutRule: Sendable {
     }
 
     /// Takes back the next wave when the last one is back.
-    private mutating func retreat(_ progress: Rollout.Progress, _ members: [Fleet.Member], by size: Int, _ isLate: Bool)
+    private mutating func retreat(_ progress: Rollout.Progress, _ fleet: Fleet, by size: Int, _ isLate: Bool)
         -> Rollout.Progress?
     {
-        let present = members.filter { !$0.isGone }
+        let present = fleet.members.filter { !$0.isGone }
         let away = present.filter { !progress.admits($0.place) && !$0.isSettled }
         if isLate { stuck.formUnion(away.map(\.id)) }
         guard stuck.isSuperset(of: away.map(\.id)) else { return nil }
@@ -144,9 +144,11 @@ package struct RolloutRule: Sendable {
         next.reach = Self.reach(below: progress, present, by: size)
         guard progress.reach == nil else { return next }
         next.state = .undone
-        if let first = away.first ?? members.first(where: { !$0.isSettled }) {
+        if let first = away.first ?? fleet.members.first(where: { !$0.isSettled }) {
             next.reason +=
                 " The follower \(first.label) has not said that it is back, and may still have the new version."
+        } else if progress.admitted > 0, !fleet.gaps.isEmpty || fleet.members.count < progress.admitted {
+            next.reason += " Some followers may not have reported, and may still have the new version."
         }
         return next
     }
