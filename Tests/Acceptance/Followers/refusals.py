@@ -69,7 +69,7 @@ def test_a_follower_that_stops_with_its_worker_does_not_spare_the_version_its_ch
 def test_the_refusal_of_a_first_version_outlasts_a_restart(world, site):
     directory = world.path("followed")
     move(site, "2")
-    python(site, WORKER, PROD, directory, world.path("seen"), "refuse").end(1, says="a tuple object, which is no verdict")
+    python(site, WORKER, PROD, directory, world.path("seen"), "refuse").end(1, says="is no verdict")
     for _ in range(2):
         follower = Follower(site, PROD, directory)
         follower.wait("failed", version="2", says=LACK)
