@@ -6,7 +6,7 @@ from harness.checks import expect, same
 from harness.homes import QUICK, stored, within
 from harness.waits import eventually
 
-from .rolling import Client, previous
+from .rolling import Client, await_restart, previous
 
 
 def await_features(site):
@@ -20,7 +20,7 @@ def await_features(site):
 def restart(site, node, release):
     node.kill()
     node.start(release.program, **site.options)
-    site("cluster", "status", "--wait", "ready")
+    await_restart(site)
 
 
 def exchange(site, name, pusher, reader):

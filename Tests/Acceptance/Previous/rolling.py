@@ -25,6 +25,12 @@ class Client(Caller):
         return self.release.begin(*arguments, HOLDFAST_TOKEN=self.site.token, HOLDFAST_ENDPOINT=self.site.endpoints)
 
 
+def await_restart(site):
+    """After a crash, a standby refuses the primary's tokens until it has applied its log again."""
+    eventually("the site took its token", lambda: site.begin("cluster", "status").end(None).status != 77)
+    site("cluster", "status", "--wait", "ready")
+
+
 class Upgrade:
     """Two sites and a repository, which the old release has made. Each release is a `World`."""
 
@@ -45,7 +51,7 @@ class Upgrade:
     def restart(self, site, node, release):
         node.kill()
         node.start(release.program, environment=PACKED if release is self.new else None)
-        site("cluster", "status", "--wait", "ready")
+        await_restart(site)
 
     def exchange(self):
         """Each release pushes steps, and each takes over the directory that the other has filled."""
