@@ -1,6 +1,7 @@
 """A follower among failures: of its command, its disk, its token, itself, and the cluster."""
 
 import hashlib
+import json
 import os
 import pathlib
 import shutil
@@ -151,6 +152,8 @@ def test_a_version_stays_only_if_its_command_has_succeeded(world):
     follower = start()
     follower.wait("failed", version="3")
     serves(follower, site, "2")
+    until("the command's success was saved", lambda: not json.loads(
+        (follower.directory / ".holdfast/state.json").read_text())["position"]["isCommandOwed"], PATIENCE)
     follower.kill()
     before = calls()
     serves(start("--once").end(0), site, "2")
