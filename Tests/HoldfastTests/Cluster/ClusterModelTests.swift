@@ -256,10 +256,12 @@ extension ClusterTests {
         }
 
         @Test func anAbortedAndAnAbandonedUploadLeaveNothing() async throws {
+            // Uploads expire only after a restart, or a slow machine would lose them while it sends.
+            let expires = Shared(false)
             try await withCluster(
                 configure: {
                     $0.sweepMilliseconds = 100
-                    $0.uploadIdleMilliseconds = 1_500
+                    if expires.withLock({ $0 }) { $0.uploadIdleMilliseconds = 1_500 }
                 }
             ) { cluster in
                 let client = try await cluster.client()
@@ -281,6 +283,9 @@ extension ClusterTests {
                         #expect(try await client.uploads().isEmpty)
                     }
                 }
+                expires.withLock { $0 = true }
+                for id in cluster.ids { try await cluster.stop(id) }
+                try await cluster.start()
                 try await eventually("the abandoned upload expires") { try await client.uploads().isEmpty }
                 try await eventually("its chunks are swept everywhere") {
                     try cluster.ids.allSatisfy { try cluster.chunkFiles($0) == 0 }
