@@ -124,7 +124,7 @@ extension FollowerPlan {
         }
     }
 
-    /// A job saves that the version in force needs a reader before it asks one. Keeps (7), also if the job is cancelled.
+    /// Copies the mark that a job has saved before it asked the readers. This keeps (7) if the job is cancelled.
     private mutating func adoptNeedOfReader() {
         guard let identity = disk.current?.identity, disk.position?.needsReader(identity) == true else { return }
         position.setNeedsReader(identity)

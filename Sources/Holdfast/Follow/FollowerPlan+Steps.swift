@@ -83,7 +83,7 @@ extension FollowerPlan {
 
     /// Settles the version in force. Keeps (2).
     private mutating func urgentJob(now: Time) -> Job? {
-        // A crash must find what was accepted or refused, and what needs a reader.
+        // Save these first, so that they survive a crash.
         let saved = disk.position
         if let job = saveJob(now: now),
             saved?.accepted != position.accepted || saved?.refusal != position.refusal

@@ -15,7 +15,7 @@ internal import ReplicaCore
 /// 5. Moves forward end one fetch at most, until the follower has caught up. A move back ends whatever serves the
 ///    version that it leaves.
 /// 6. A version that was refused in a rollout does not come into force again in that rollout.
-/// 7. Once readers could check a version, only a reader or a rollback gets it accepted, also after a restart.
+/// 7. If readers were there to check a version, one must pass it, even after a restart. A rollback is exempt.
 struct FollowerPlan {
     /// The time since the follower's start.
     typealias Time = Duration

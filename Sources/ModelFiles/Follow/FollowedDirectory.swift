@@ -271,7 +271,7 @@ package final class FollowedDirectory: Sendable {
         return result
     }
 
-    /// The same before a version is accepted. It also throws if the version needs a reader, and none passes it.
+    /// Asks the readers about a version on trial. Throws if one refuses it, or if it needs a reader and has none.
     package func askCheckersFirst(about version: ServedVersion, patience: Duration) async throws(HoldfastError)
         -> ReadersAnswer
     {

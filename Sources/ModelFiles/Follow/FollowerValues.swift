@@ -61,8 +61,8 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
     /// The rollout that has brought the version in force, until the alias names that version.
     package var rollout: UInt64?
     package var refusal: Refusal?
-    /// The versions that only a reader can accept, the newest last. A version is listed from the moment at which readers
-    /// could check it, until it is accepted outside a rollout.
+    /// The versions that a reader must pass, oldest first. A version is added when readers are there to check it.
+    /// It is removed when it is accepted outside a rollout.
     package var needingReader: [String]?
 
     /// The last version that has failed its trial or its check.
@@ -86,7 +86,7 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
 
     package func needsReader(_ identity: String) -> Bool { needingReader?.contains(identity) == true }
 
-    /// The list keeps the last 100, so that the state fits into the room that is reserved for it.
+    /// Keeps only the last 100 versions, so the state can still be saved on a full disk.
     package mutating func setNeedsReader(_ identity: String, _ isNeeded: Bool = true) {
         guard needsReader(identity) != isNeeded else { return }
         let list = (needingReader ?? []).filter { $0 != identity } + (isNeeded ? [identity] : [])

@@ -256,7 +256,7 @@ extension ClusterTests {
         }
 
         @Test func anAbortedAndAnAbandonedUploadLeaveNothing() async throws {
-            // Uploads expire only after a restart, or a slow machine would lose them while it sends.
+            // The short idle limit begins at the restart. Otherwise an upload could expire while it is being sent.
             let expires = Shared(false)
             try await withCluster(
                 configure: {
