@@ -8,18 +8,31 @@ extension BackupLocation {
         StoreAddress.warnings(models: models, backups: backups)
     }
 
-    /// Takes what the URL of a bucket lacks from the `AWS_*` variables of this process, and also the keys. If the
-    /// process has credentials that it can renew, the location gets none.
+    /// Takes the keys from the `AWS_*` variables of this process, and what the URL of a bucket lacks. A profile counts
+    /// only without keys. If the process has credentials that it can renew, the location gets none.
     package mutating func completeFromEnvironment() throws(HoldfastError) {
-        let environment = S3Environment.process
-        do throws(Refusal) { url = try environment.completing(url) } catch { throw HoldfastError(error) }
-        guard url.hasPrefix("s3:"),
-            environment.first(RenewedCredentials.fileVariable, RenewedCredentials.commandVariable) == nil,
-            let access = environment.first("AWS_ACCESS_KEY_ID"), let secret = environment.first("AWS_SECRET_ACCESS_KEY")
-        else { return }
-        credentials = Credentials(
-            accessKey: access.value, secretKey: secret.value,
-            sessionToken: environment.first("AWS_SESSION_TOKEN")?.value)
+        var environment = S3Environment.process
+        let takesKeys =
+            url.hasPrefix("s3:")
+            && environment.first(CredentialOrigin.fileVariable, CredentialOrigin.commandVariable) == nil
+        let (access, secret) = (environment.first("AWS_ACCESS_KEY_ID"), environment.first("AWS_SECRET_ACCESS_KEY"))
+        let other = environment.first(
+            CredentialOrigin.profileVariable, CredentialOrigin.tokenVariable, CredentialServer.containerVariable)
+        do throws(Refusal) {
+            if takesKeys, let access, let secret {
+                credentials = Credentials(
+                    accessKey: access.value, secretKey: secret.value,
+                    sessionToken: environment.first("AWS_SESSION_TOKEN")?.value)
+            } else if takesKeys, let half = access ?? secret, let other {
+                throw Refusal(
+                    .invalidArgument, "Only \(half.name) is set. Set both keys, or unset it to use \(other.name).")
+            } else if takesKeys, let name = environment.first(CredentialOrigin.profileVariable)?.value {
+                environment = try AWSProfile(name, in: environment).completing(environment)
+            }
+            url = try environment.completing(url)
+        } catch {
+            throw HoldfastError(error)
+        }
     }
 
     /// The store for a bucket. Without credentials of the location, it gets and renews those of this process.
@@ -30,7 +43,7 @@ extension BackupLocation {
                     accessKey: credentials.accessKey, secretKey: credentials.secretKey,
                     sessionToken: credentials.sessionToken)
             } else {
-                RenewedCredentials(for: bucket.description, threads: threads)
+                RenewedCredentials(for: bucket, threads: threads)
             }
         return S3Store(bucket, credentials: source, threads: threads.work.pool, isAwaited: isAwaited)
     }

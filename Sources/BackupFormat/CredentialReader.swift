@@ -1,5 +1,6 @@
 internal import Glibc
 internal import NIOCore
+internal import Primitives
 internal import ReplicaCore
 internal import Storage
 
@@ -24,6 +25,19 @@ struct CredentialReader {
         }
         defer { close(descriptor) }
         return try drain(descriptor)
+    }
+
+    /// The token in a file.
+    func token(in path: String) throws(Refusal) -> String { try token(contents(of: path)) }
+
+    /// One line of ASCII, without the white space around it.
+    func token(_ bytes: [UInt8]) throws(Refusal) -> String {
+        var line = SavedText.utf8(bytes).drop { $0 <= 0x20 }
+        while let last = line.last, last <= 0x20 { line.removeLast() }
+        guard !line.isEmpty, line.allSatisfy({ $0 >= 0x20 && $0 < 0x7f }) else {
+            throw Refusal(.permissionDenied, "\(source) must be one line of ASCII, and not be empty.")
+        }
+        return String(decoding: line, as: UTF8.self)
     }
 
     /// Runs a line with `sh`. It gets no input, and its errors go where those of this process go.

@@ -61,8 +61,8 @@ extension Vault {
         let hasPassingCredentials = (store as? S3Store)?.hasPassingCredentials == true
         func passing(_ effect: String, _ verb: String) -> String {
             "WARNING: The credentials are temporary, and Holdfast cannot renew them. \(effect) when they expire. "
-                + "Give every node \(RenewedCredentials.commandVariable) or \(RenewedCredentials.fileVariable), "
-                + "and run \(verb) again without AWS_ACCESS_KEY_ID."
+                + "Give every node a cloud role, \(CredentialOrigin.commandVariable) or "
+                + "\(CredentialOrigin.fileVariable), and run \(verb) again without AWS_ACCESS_KEY_ID."
         }
         if holdsChunks {
             if keepsVersions {

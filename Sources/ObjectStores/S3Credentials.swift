@@ -23,8 +23,12 @@ package struct S3Credentials: Codable, Sendable, Hashable, CustomStringConvertib
     package var description: String { "S3 credentials" }
     package var customMirror: Mirror { Mirror(self, children: []) }
 
-    /// Whether the parts that are sent can stand in a header.
-    var fitsInHeaders: Bool { (accessKey + (sessionToken ?? "")).utf8.allSatisfy { $0 > 0x20 && $0 < 0x7f } }
+    /// Throws unless the parts that are sent can stand in a header.
+    func requireFitForHeaders() throws(Refusal) {
+        guard (accessKey + (sessionToken ?? "")).utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+            throw Refusal(.permissionDenied, "The S3 credentials have a space or an odd character. Copy them again.")
+        }
+    }
 }
 
 extension S3Credentials: S3CredentialSource {

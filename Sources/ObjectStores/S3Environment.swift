@@ -17,6 +17,12 @@ package struct S3Environment: Sendable {
         return nil
     }
 
+    /// The variable with the URL of a service, such as `S3`.
+    func endpoint(of service: String) -> (name: String, value: String)? {
+        guard first("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")?.value.lowercased() != "true" else { return nil }
+        return first("AWS_ENDPOINT_URL_" + service, "AWS_ENDPOINT_URL")
+    }
+
     /// The URL of a bucket with the endpoint, the region and the authority that it lacks. So it means the same on every
     /// machine. Any other URL stays as it is.
     package func completing(_ url: String) throws(Refusal) -> String {
@@ -32,9 +38,7 @@ package struct S3Environment: Sendable {
                 throw Refusal(error.code, "The variable \(variable.name) cannot be used. " + error.message)
             }
         }
-        if first("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")?.value.lowercased() != "true" {
-            try add("endpoint", first("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"))
-        }
+        try add("endpoint", endpoint(of: "S3"))
         try add("region", first("AWS_REGION", "AWS_DEFAULT_REGION"))
         if address.origin.usesTLS, let bundle = first("AWS_CA_BUNDLE") {
             try add("ca", (bundle.name, Self.absolute(bundle.value)))

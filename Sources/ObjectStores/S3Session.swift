@@ -142,9 +142,7 @@ final class S3Session: Sendable {
 
     private func credentials(insteadOf refused: S3Credentials?) async throws(Refusal) -> S3Credentials {
         let credentials = try await source.credentials(insteadOf: refused)
-        guard credentials.fitsInHeaders else {
-            throw Refusal(.permissionDenied, "The S3 credentials have a space or an odd character. Copy them again.")
-        }
+        try credentials.requireFitForHeaders()
         return credentials
     }
 
@@ -173,7 +171,9 @@ final class S3Session: Sendable {
     /// Finds the route once, on a thread that may block.
     private func route() async throws(Refusal) -> Route {
         if let route = knownRoute.withLock({ $0 }) { return route }
-        let route = try await threads.perform { [address] in try Route(to: address, in: .process) }
+        let route = try await threads.perform { [address] in
+            try Route(to: address.origin, trusting: address.authorityPath, in: .process)
+        }
         knownRoute.withLock { $0 = route }
         return route
     }

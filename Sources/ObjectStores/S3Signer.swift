@@ -4,6 +4,7 @@ internal import Primitives
 struct S3Signer: Sendable {
     var credentials: S3Credentials
     var region: String
+    var service = "s3"
 
     /// The query in the one form that is both sent and signed.
     static func query(_ parameters: [String: String]) -> String {
@@ -23,7 +24,7 @@ struct S3Signer: Sendable {
         let names = sorted.map(\.key).joined(separator: ";")
         let request = [method, path, query, sorted.map { "\($0.key):\($0.value)\n" }.joined(), names, hash]
         let requestHash = Hex.encode(Array(request.joined(separator: "\n").utf8).sha256)
-        let scope = "\(stamp.prefix(8))/\(region)/s3/aws4_request"
+        let scope = "\(stamp.prefix(8))/\(region)/\(service)/aws4_request"
         let signature = HMAC.signatureV4(
             of: "AWS4-HMAC-SHA256\n\(stamp)\n\(scope)\n\(requestHash)", scope: scope, secretKey: credentials.secretKey)
         headers["authorization"] =

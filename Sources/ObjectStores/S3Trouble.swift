@@ -20,8 +20,7 @@ struct S3Trouble {
 
     /// The server has answered with an error. Its own message is never shown, because it may repeat credentials.
     init(status: UInt, code: String, region: String? = nil, at address: S3Address) {
-        let isWord = (1...48).contains(code.utf8.count) && code.allSatisfy { $0.isASCII && $0.isLetter }
-        let detail = !isWord ? "(status \(status))" : status == 200 ? "(\(code))" : "(\(status) \(code))"
+        let (isWord, detail) = (Self.isWord(code), Self.detail(status: status, code: code))
         isBusy = [429, 500, 502, 503, 504].contains(status)
         mayBlameObject = status == 500
         let server = "The S3 server \(address.origin)"
@@ -76,6 +75,15 @@ struct S3Trouble {
             refusal = Refusal(.unavailable, "\(server) has failed \(detail). Check the server, and try again.")
             (isTransient, mayHaveHappened) = (true, true)
         }
+    }
+
+    /// The status of an error in parentheses, with its code if that is a plain word.
+    static func detail(status: UInt, code: String) -> String {
+        !isWord(code) ? "(status \(status))" : status == 200 ? "(\(code))" : "(\(status) \(code))"
+    }
+
+    private static func isWord(_ code: String) -> Bool {
+        (1...48).contains(code.utf8.count) && code.allSatisfy { $0.isASCII && $0.isLetter }
     }
 
     /// No whole answer has come.

@@ -168,10 +168,14 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
 
     /// The server to ask.
     var origin: HTTPOrigin {
-        let domain = Self.domains.first { region.hasPrefix($0.key) }?.value ?? "amazonaws.com"
-        var origin = endpoint ?? HTTPOrigin(usesTLS: true, host: "s3.\(region).\(domain)", port: 443)
+        var origin = endpoint ?? HTTPOrigin(usesTLS: true, host: "s3.\(region).\(Self.domain(of: region))", port: 443)
         if !isPathStyle { origin.host = bucket + "." + origin.host }
         return origin
+    }
+
+    /// The domain of AWS's servers in a region.
+    static func domain(of region: String) -> String {
+        domains.first { region.hasPrefix($0.key) }?.value ?? "amazonaws.com"
     }
 
     /// The path of a key in a request, or of the bucket if the key is empty.

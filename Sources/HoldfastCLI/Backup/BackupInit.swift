@@ -9,8 +9,8 @@ struct BackupInit: AsyncParsableCommand {
         discussion: """
             The URL is file:///PATH, which every node must see, or s3://BUCKET/PREFIX?endpoint=URL. A bucket takes \
             its credentials from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. To replace them, run this again. \
-            Without them, each node gets and renews its own, from HOLDFAST_S3_CREDENTIALS_COMMAND or \
-            HOLDFAST_S3_CREDENTIALS_FILE in its environment.
+            Without them, each node gets and renews its own, from a cloud role, AWS_PROFILE, \
+            HOLDFAST_S3_CREDENTIALS_COMMAND or HOLDFAST_S3_CREDENTIALS_FILE in its environment.
 
             The command prints the key once. Nobody can restore without it.
 

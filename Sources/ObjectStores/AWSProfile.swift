@@ -1,0 +1,108 @@
+internal import Primitives
+package import ReplicaCore
+internal import Storage
+
+/// A profile in AWS's shared files, `~/.aws/credentials` and `~/.aws/config`. No error repeats one of its values.
+package struct AWSProfile: Sendable {
+    private typealias Section = [String: String]
+
+    package let name: String
+    /// The keys in each file. AWS ranks `credential_process` between the two.
+    package let keys: (credentialsFile: S3Credentials?, configFile: S3Credentials?)
+    private let values: Section
+    /// The section that `services` names. Its settings are called like `s3.endpoint_url`.
+    private let services: Section
+
+    /// Reads both files, so it may block. Throws if neither has the profile.
+    package init(_ name: String, in environment: S3Environment) throws(Refusal) {
+        let folder = (environment.first("HOME")?.value ?? "") + "/.aws"
+        let secretsPath = environment.first("AWS_SHARED_CREDENTIALS_FILE")?.value ?? folder + "/credentials"
+        let configPath = environment.first("AWS_CONFIG_FILE")?.value ?? folder + "/config"
+        let (secrets, all) = (try Self.sections(of: secretsPath)[name], try Self.sections(of: configPath))
+        guard let config = all["profile \(name)"] ?? (name == "default" ? all[name] : nil) ?? secrets.map({ _ in [:] })
+        else {
+            throw Refusal(
+                .invalidArgument,
+                "There is no AWS profile '\(name)'. It must be [\(name)] in \(secretsPath), or [profile \(name)] in "
+                    + "\(configPath).")
+        }
+        self.name = name
+        keys = (try Self.keys(in: secrets ?? [:], of: name), try Self.keys(in: config, of: name))
+        values = config.merging(secrets ?? [:]) { $1 }
+        services = values["services"].flatMap { all["services \($0)"] } ?? [:]
+    }
+
+    /// A setting; nil if it is missing or empty.
+    package subscript(setting: String) -> String? { values[setting] }
+
+    /// The variables, with this profile's region, endpoints and authority in place of those that are not set.
+    package func completing(_ environment: S3Environment) -> S3Environment {
+        var defaults = [
+            "AWS_DEFAULT_REGION": self["region"], "AWS_CA_BUNDLE": self["ca_bundle"],
+            "AWS_ENDPOINT_URL": self["endpoint_url"],
+            "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": self["ignore_configured_endpoint_urls"],
+        ].compactMapValues(\.self)
+        if environment.first("AWS_ENDPOINT_URL") == nil {
+            defaults["AWS_ENDPOINT_URL_S3"] = services["s3.endpoint_url"]
+            defaults["AWS_ENDPOINT_URL_STS"] = services["sts.endpoint_url"]
+        }
+        return S3Environment { [defaults] in environment.first($0)?.value ?? defaults[$0] }
+    }
+
+    private static func keys(in section: Section, of name: String) throws(Refusal) -> S3Credentials? {
+        switch (section["aws_access_key_id"], section["aws_secret_access_key"]) {
+        case (let access?, let secret?):
+            return S3Credentials(accessKey: access, secretKey: secret, sessionToken: section["aws_session_token"])
+        case (nil, nil): return nil
+        default:
+            throw Refusal(
+                .invalidArgument, "The AWS profile '\(name)' needs both aws_access_key_id and aws_secret_access_key.")
+        }
+    }
+
+    /// The sections of a file by their titles. A missing file has none.
+    private static func sections(of path: String) throws(Refusal) -> [String: Section] {
+        let bytes: [UInt8]
+        do {
+            bytes = try PrivateFile.read(path) ?? []
+        } catch {
+            throw Refusal(.permissionDenied, "Holdfast \(error). Correct that, or unset AWS_PROFILE.")
+        }
+        var (sections, title) = ([String: Section](), "")
+        // A setting without a value, whose own settings follow with more indentation.
+        var outer: (name: String, depth: Int)?
+        let lines = String(decoding: SavedText.utf8(bytes), as: UTF8.self)
+            .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        for (number, line) in zip(1..., lines) {
+            let (text, depth) = (trimmed(line), line.prefix(while: \.isWhitespace).count)
+            guard let first = text.first, first != "#", first != ";" else { continue }
+            if first == "[", let end = text.firstIndex(of: "]") {
+                let words = text[..<end].dropFirst().split { $0.isWhitespace || $0 == "\"" || $0 == "'" }
+                (title, outer) = (words.joined(separator: " "), nil)
+                sections[title] = sections[title] ?? [:]
+                continue
+            }
+            guard first != "[", let sign = text.firstIndex(where: { $0 == "=" || $0 == ":" }) else {
+                throw Refusal(.invalidArgument, "Line \(number) of \(path) is neither [SECTION] nor NAME = VALUE.")
+            }
+            var (name, value) = (trimmed(text[..<sign]).lowercased(), trimmed(text[sign...].dropFirst()))
+            // Only a command has spaces. In any other value, a comment follows them.
+            if name != "credential_process", let comment = value.firstRange(of: " #") ?? value.firstRange(of: " ;") {
+                value = trimmed(value[..<comment.lowerBound])
+            }
+            if let outer, depth > outer.depth {
+                name = "\(outer.name).\(name)"
+            } else {
+                outer = value.isEmpty ? (name, depth) : nil
+            }
+            sections[title, default: [:]][name] = value.isEmpty ? nil : String(value)
+        }
+        return sections
+    }
+
+    private static func trimmed(_ text: Substring) -> Substring {
+        var text = text.drop(while: \.isWhitespace)
+        while text.last?.isWhitespace == true { text.removeLast() }
+        return text
+    }
+}
