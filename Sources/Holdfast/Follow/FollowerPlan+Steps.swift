@@ -88,6 +88,7 @@ extension FollowerPlan {
         if let job = saveJob(now: now),
             saved?.accepted != position.accepted || saved?.refusal != position.refusal
                 || saved?.needingReader != position.needingReader
+                || (saved?.isCommandOwed == true && !position.isCommandOwed)
         {
             return job
         }
