@@ -51,6 +51,23 @@ struct NodeKeys: Sendable {
         try keys.write(to: layout, firstToken: secret.administratorToken)
     }
 
+    /// The same for a restored node. With a secret, its cluster has already left the secret's authority. Otherwise empty
+    /// nodes would take it for a first member that waits, and start an empty cluster beside it.
+    static func found(_ layout: DataLayout, as node: UInt64, restoredWith secret: FoundingSecret?)
+        throws(DirectoryError)
+    {
+        guard let secret else { return try found(layout, as: node) }
+        let keys: NodeKeys
+        do {
+            let first = try NodeKeys(founding: node, authority: secret.authority)
+            let trust = try first.succeeding(in: ReplicatedState(members: Members(voters: [node])))
+            keys = try NodeKeys(node: node, key: first.key, trust: trust)
+        } catch {
+            throw DirectoryError(.inputOutput, error.message)
+        }
+        try keys.write(to: layout, firstToken: secret.administratorToken)
+    }
+
     /// Writes the keys into a directory that is being formatted.
     func write(to layout: DataLayout, firstToken: Token? = nil) throws(DirectoryError) {
         let files = KeyFiles(layout)

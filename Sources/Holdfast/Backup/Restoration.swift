@@ -17,6 +17,8 @@ struct Restoration: Sendable {
     let reader: any BackupReader
     var threads = BackupThreads.normal
     var rate: SendRate?
+    /// Lets empty nodes with the same secret join the new cluster.
+    var secret: FoundingSecret?
     var progress = BackupMeter()
     /// Hears of each object that has arrived with the right hash.
     var checked: @Sendable (Digest) -> Void = { _ in }
@@ -122,7 +124,7 @@ struct Restoration: Sendable {
         try await threads.run { [request] in
             if found.bucket != nil, home == nil { try Self.releaseObjects(inRowsAt: found.path, of: directory.chunks) }
             try directory.format(request, rows: found.path) { layout, identity in
-                try NodeKeys.found(layout, as: identity.node)
+                try NodeKeys.found(layout, as: identity.node, restoredWith: secret)
                 try home?.saveSecrets(in: layout)
                 // Somebody may copy the directory before its first start, and that copy must not own the bucket.
                 if home != nil { try DirectoryOrigin(path: layout.bucketOrigin, owner: .zero).adopt() }

@@ -18,7 +18,7 @@ enum SnapshotUpgrade {
 
     /// Makes the directory of the only member of a new cluster. A damaged file touches nothing.
     static func restore(
-        _ path: String, into target: String, node: UInt64, endpoint: String, cluster: String?
+        _ path: String, into target: String, node: UInt64, endpoint: String, cluster: String?, secret: FoundingSecret?
     ) throws(HoldfastError) -> SnapshotSummary? {
         do {
             guard case (let file, var summary)? = try checked(path) else { return nil }
@@ -30,7 +30,7 @@ enum SnapshotUpgrade {
             let directory = try RestoreDirectory(at: target)
             summary.lackingModels = try fill(directory, from: file, lineage: lineage, node: node)
             try directory.format(request, rows: directory.work.rows) { layout, identity in
-                try NodeKeys.found(layout, as: node)
+                try NodeKeys.found(layout, as: node, restoredWith: secret)
                 // The rows hold entries of that term, so the log must not know an older one.
                 try LogStore.format(
                     directory: layout.log, identity: identity.incarnation.low,

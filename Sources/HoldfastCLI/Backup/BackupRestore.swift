@@ -33,6 +33,11 @@ struct BackupRestore: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The name of the new cluster (default: the old name).", valueName: "name"))
     var cluster: String?
 
+    @Option(
+        help: ArgumentHelp("A new secret, with which empty nodes join the restored one.", valueName: "file"),
+        completion: .file(), transform: TypedPath.argument)
+    var secretFile: String?
+
     @Flag(help: "If data is missing from the repository, restore the rest.")
     var allowMissing = false
 
@@ -67,6 +72,8 @@ struct BackupRestore: AsyncParsableCommand {
         options.bytesPerSecond = limitRate ?? 0
         options.chunkForm = try ChunkForm(chunkForm, from: "--chunk-form")
         guard bucket != nil || bucketKey == nil else { throw Failure.usage("--bucket-key needs --bucket URL.") }
+        guard secretFile == nil || !forJoining else { throw Failure.usage("--for-joining takes no --secret-file.") }
+        let secret = try secretFile.map(NodeCommand.secret)
         var keyed = place
         keyed.key = bucketKey
         options.bucket = try bucket.map { try keyed.location($0) }
@@ -75,7 +82,7 @@ struct BackupRestore: AsyncParsableCommand {
         }
         try await place.each(global, isSingle: true) { backups, own in
             let result = try await BackupCommand.showing("backup restore", json: global.json) {
-                try await backups.restore(point, into: data, options, progress: $0)
+                try await backups.restore(point, into: data, options, secret: secret, progress: $0)
             }
             if global.json { StandardOutput.json(result) } else { Report.print(lines(of: result)) }
             if options.chunkForm == .packed {

@@ -202,15 +202,20 @@ struct SnapshotCommand: ParsableCommand {
         var listen = "127.0.0.1:7001"
         @Option(help: ArgumentHelp("The name of the new cluster (default: the old name).", valueName: "name"))
         var cluster: String?
+        @Option(
+            help: ArgumentHelp("A new secret, with which empty nodes join the restored one.", valueName: "file"),
+            completion: .file(), transform: TypedPath.argument)
+        var secretFile: String?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
             let listen = try Endpoint.check(listen, portZero: false)
+            let secret = try secretFile.map(NodeCommand.secret)
             let summary = try await SnapshotCommand.onDisk("snapshot restore", json: global.json) {
                 [file, data, id, listen, cluster] in
                 try await HoldfastNode.restoreSnapshot(
-                    at: file, directory: data, id: id, endpoint: listen, cluster: cluster)
+                    at: file, directory: data, id: id, endpoint: listen, cluster: cluster, secret: secret)
             }
             SnapshotCommand.show("Restored \(file) into \(data).", file, summary, json: global.json)
             if !global.json { Report.print(SnapshotCommand.nextSteps(in: data)) }

@@ -122,8 +122,18 @@ public struct Backups: Sendable {
         _ point: RestorePoint = RestorePoint(), into directory: String, _ options: RestoreOptions,
         progress: Progress? = nil
     ) async throws(HoldfastError) -> RestoreResult {
+        try await restore(point, into: directory, options, secret: nil, progress: progress)
+    }
+
+    /// Restores a cluster that empty nodes with this `NodeConfiguration.secretFile` join by themselves. The secret also
+    /// gives the first administrator's token. Use a new one.
+    public func restore(
+        _ point: RestorePoint = RestorePoint(), into directory: String, _ options: RestoreOptions,
+        secret: FoundingSecret?, progress: Progress? = nil
+    ) async throws(HoldfastError) -> RestoreResult {
         try await reading(point, progress: progress) { (restoration) throws(HoldfastError) in
             var restoration = restoration
+            restoration.secret = secret
             if options.bytesPerSecond > 0 { restoration.rate = SendRate(bytesPerSecond: options.bytesPerSecond) }
             do throws(HoldfastError) {
                 return try await restoration.restore(into: directory, options)

@@ -75,16 +75,28 @@ extension HoldfastNode {
     public static func restoreSnapshot(
         at path: String, directory: String, id: UInt64, endpoint: String, cluster: String? = nil
     ) async throws(HoldfastError) -> SnapshotSummary {
+        try await restoreSnapshot(
+            at: path, directory: directory, id: id, endpoint: endpoint, cluster: cluster, secret: nil)
+    }
+
+    /// Restores a cluster that empty nodes with this `NodeConfiguration.secretFile` join by themselves. The secret also
+    /// gives the first administrator's token. Use a new one.
+    public static func restoreSnapshot(
+        at path: String, directory: String, id: UInt64, endpoint: String, cluster: String? = nil,
+        secret: FoundingSecret?
+    ) async throws(HoldfastError) -> SnapshotSummary {
         let early = try await LaneThread.run("hf-upgrade") { () throws(HoldfastError) in
-            try SnapshotUpgrade.restore(path, into: directory, node: id, endpoint: endpoint, cluster: cluster)
+            try SnapshotUpgrade.restore(
+                path, into: directory, node: id, endpoint: endpoint, cluster: cluster, secret: secret)
         }
         if let early { return early }
         let file = try await SnapshotFile.checked(path)
         var summary = try await file.summary()
         var options = RestoreOptions(endpoint: endpoint)
         (options.node, options.cluster) = (id, cluster)
-        let result = try await Restoration(plan: RestorePlan(file.backup), reader: file.repository).restore(
-            into: directory, options)
+        let result = try await Restoration(plan: RestorePlan(file.backup), reader: file.repository, secret: secret)
+            .restore(
+                into: directory, options)
         (summary.lineage, summary.cluster, summary.members) = (result.clusterID, result.cluster, [id])
         summary.lackingModels =
             result.excludedVersions + (result.lacksOrphan == true ? [BackupContents.Version.orphanLabel] : [])
