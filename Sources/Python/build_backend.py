@@ -91,11 +91,11 @@ def provide_program(screen: TextIO) -> tuple[Path, str]:
 
 
 def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: object = None) -> str:
-    if (sys.platform, platform.machine()) != ("linux", "x86_64"):
-        sys.exit("Holdfast runs only on Linux on x86-64.")
+    if sys.platform != "linux" or platform.machine() not in ("x86_64", "aarch64"):
+        sys.exit("Holdfast runs only on Linux on x86-64 or arm64.")
     with open_screen() as screen:
         program, label = provide_program(screen)
-    return write_wheel(program, Path(wheel_directory), "linux_x86_64", label).name
+    return write_wheel(program, Path(wheel_directory), f"linux_{platform.machine()}", label).name
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
