@@ -8,7 +8,9 @@ static uint32_t table[8][256];
 enum { lane = 1024 };
 static uint32_t shift_table[4][256];
 static pthread_once_t tables_once = PTHREAD_ONCE_INIT;
+#if defined(__x86_64__)
 static int has_instruction = 0;
+#endif
 
 static uint32_t software(uint32_t sum, const uint8_t *p, size_t n) {
     while (n > 0 && ((uintptr_t)p & 7) != 0) {
