@@ -65,6 +65,7 @@ class Request:
     number: int = 0  # the first request has 1
     source: str = ""  # the client's address
     seconds: float = 0  # its arrival, by time.monotonic
+    message: tuple = dataclasses.field(default=(), repr=False, compare=False)  # (method, target, headers, body)
 
 
 class Liar:
@@ -107,7 +108,7 @@ class Liar:
                 self.versions.append((key, time.time(), body))
 
     def carry_out(self, request, fault, query):
-        """The status, and the body or the error code."""
+        """The status, and the body or the error code. A subclass may return the bytes of a whole answer."""
         if request.version:
             return 200, self.versions[int(request.version)][2]
         if "versioning" in query:
@@ -254,10 +255,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         request.range = self.headers.get("range", "")
         request.region = self.headers["authorization"].split("/")[2]
         request.token = self.headers.get("x-amz-security-token", "")
+        request.message = (self.command, self.path, self.headers, body)
         with liar.lock:
             request.number = len(liar.requests) + 1
             request.source, request.seconds = self.client_address[0], time.monotonic()
-            liar.requests.append(dataclasses.replace(request, body=b""))
+            liar.requests.append(dataclasses.replace(request, body=b"", message=()))
         hook = liar.hook
         fault = hook(request) if hook else None
         if isinstance(fault, tuple) or fault in ERRORS:
@@ -272,7 +274,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             raise ValueError(f"The hook returned {fault!r}, which is no fault.")
         with liar.lock:
             answer = liar.carry_out(request, fault, query)
-        if fault != "store-then-hang-up":
+        if fault != "store-then-hang-up" and isinstance(answer, bytes):
+            self.wfile.write(answer)
+        elif fault != "store-then-hang-up":
             self.answer(*(part(answer[1], request.range) if request.range and answer[0] == 200 else answer))
         if fault in ("store-then-hang-up", "close"):
             self.hang_up()

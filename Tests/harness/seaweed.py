@@ -64,6 +64,12 @@ def find_weed():
 class Seaweed:
     bucket, access_key, secret_key = "bucket", "seaweed", "seaweed-secret"
 
+    def __new__(cls) -> "Seaweed":
+        if os.environ.get("HOLDFAST_MINIO"):
+            from harness.real_minio import MinIO
+            return MinIO(cls.access_key, cls.secret_key)
+        return super().__new__(cls)
+
     def __init__(self) -> None:
         weed = find_weed()
         self.environment = {"AWS_ACCESS_KEY_ID": self.access_key, "AWS_SECRET_ACCESS_KEY": self.secret_key}

@@ -71,7 +71,12 @@ class World(Caller):
     def folder(self): return Folder(self.path("repository"), self.seed.key, self.seed.directory)
 
     def liar(self):
-        self.liars.append(Liar())
+        if os.environ.get("HOLDFAST_MINIO"):
+            from harness.real_minio import Relay
+            self.liars.append(Relay())
+            self.closing.callback(self.liars[-1].close)
+        else:
+            self.liars.append(Liar())
         self.environment |= self.liars[-1].environment
         return self.liars[-1]
 
