@@ -7,6 +7,9 @@ spec:
   serviceName: holdfast-nodes
   # The first pod cannot get ready without the others.
   podManagementPolicy: Parallel
+  # A rolling update would delete a ready pod while another is unready. `admin update` restarts the pods instead.
+  updateStrategy:
+    type: OnDelete
   minReadySeconds: 10
   selector:
     matchLabels:

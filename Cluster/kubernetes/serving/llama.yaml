@@ -3,7 +3,8 @@ kind: Deployment
 metadata:
   name: llama
 spec:
-  replicas: 1
+  # During a rollout, one replica answers while the other loads.
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: llama
@@ -34,6 +35,8 @@ spec:
             # The follower reads a renewed token from a file without a restart.
             - name: HOLDFAST_TOKEN_FILE
               value: /run/holdfast/token
+          resources: &following
+            requests: {cpu: 250m, memory: 512Mi, ephemeral-storage: 100Mi}
           securityContext: &restricted
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -68,6 +71,9 @@ spec:
           readinessProbe:
             httpGet: {path: /health, port: http}
             periodSeconds: 5
+          # For a model of 5 GB. The volume `models` holds up to three versions, and counts as ephemeral storage.
+          resources:
+            requests: {cpu: "4", memory: 8Gi, ephemeral-storage: 16Gi}
           securityContext: *restricted
           volumeMounts:
             - {name: models, mountPath: /models, readOnly: true}
@@ -87,6 +93,7 @@ spec:
               bash -c 'exec 3<>/dev/tcp/127.0.0.1/8000 && printf "GET /health HTTP/1.0\r\n\r\n" >&3 &&
               head -n 1 <&3 | grep -q " 200 "'
           env: *follower
+          resources: *following
           securityContext: *restricted
           volumeMounts:
             - {name: models, mountPath: /models}

@@ -13,7 +13,7 @@ import pytest
 from harness.checks import expect, same
 from harness.clients import find
 from harness.ports import free_ports
-from harness.waits import until
+from harness.waits import eventually, until
 
 from .follower_life import MODEL, PROD, release
 from .following import PATIENCE, Follower, environment_of
@@ -82,4 +82,12 @@ def test_the_manifests_check_needs_the_active_version_and_an_answer(world):
         follower.wait("notice", says="Version 2 stays in force")
         loaded.write_text(path)
         follower.wait("notice", says="Version 2 passes")
+        # A version that the server never loads does not get the alias.
+        eventually("the cluster knew the follower as healthy", lambda: [
+            each for each in site.json("model", "serving")["followers"]
+            if each.get("version") == "2" and not each["isBehind"] and "error" not in each])
+        site.publish(f"{MODEL}@3")
+        site("model", "rollout", "start", MODEL, "prod", "3", "--at-once", 1, status=1)
+        follower.serves("3")
+        follower.serves("2")
         server.shutdown()

@@ -53,12 +53,16 @@ def of_kind(kind, all_documents): return [each for each in all_documents if each
 def test_the_manifests_are_valid_and_fit_together(world):
     """kubernetes-validate passes them, and they have what no schema can ask for."""
     need()
-    texts = [rendered("kubernetes"), rendered("kubernetes/serving")]
+    texts = [rendered("kubernetes"), rendered("kubernetes/serving"),
+             (CLUSTER / "kubernetes/serving/image-volume.yaml").read_text()]
     file = world.work / "all.yaml"
     file.write_text("---\n".join(texts))
     output = call(find("kubernetes/kubernetes-validate"), "--strict", file)
-    nodes, serving = map(documents, texts)
-    same(output.count("passed for resource"), len(nodes + serving), f"{output}: the number that passed is")
+    nodes, serving, (pod,) = map(documents, texts)
+    same(output.count("passed for resource"), len(nodes + serving) + 1, f"{output}: the number that passed is")
+    for spec in pod["spec"], of_kind("Deployment", serving)[0]["spec"]["template"]["spec"]:
+        for container in spec.get("initContainers", []) + spec["containers"]:
+            same(set(container["resources"]["requests"]), {"cpu", "memory", "ephemeral-storage"}, "a server asks for")
     (stateful,), (budget,) = of_kind("StatefulSet", nodes), of_kind("PodDisruptionBudget", nodes)
     for group, workload in (nodes, stateful), (serving, *of_kind("Deployment", serving)):
         template = workload["spec"]["template"]
@@ -71,6 +75,7 @@ def test_the_manifests_are_valid_and_fit_together(world):
     spec = stateful["spec"]
     same(budget["spec"], {"maxUnavailable": 1, "selector": spec["selector"]}, "the budget is")
     same((spec["replicas"], spec["podManagementPolicy"]), (3, "Parallel"), "the pods are")
+    same(spec["updateStrategy"], {"type": "OnDelete"}, "the strategy is")
     same(spec["template"]["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"],
          [{"labelSelector": spec["selector"], "topologyKey": "kubernetes.io/hostname"}], "the anti-affinity is")
     (names,) = [each["spec"] for each in of_kind("Service", nodes) if each["metadata"]["name"] == spec["serviceName"]]

@@ -148,8 +148,12 @@ class Container:
         """As `kubectl exec` does."""
         first = self.first_process()
         expect(first, f"a container has ended: {self.log.read_text()[-1200:]}")
-        return call("nsenter", f"--target={first}", "--net", "--uts", "--pid", *self.words, "/usr/sbin/chroot",
-                    f"--userspec={self.user}", f"/proc/{first}/root", *command, **options)
+        return call(*self.entry(first), *command, **options)
+
+    def entry(self, first):
+        """The words that run a command beside the first process."""
+        return ["nsenter", f"--target={first}", "--net", "--uts", "--pid", *self.words, "/usr/sbin/chroot",
+                f"--userspec={self.user}", f"/proc/{first}/root"]
 
 
 def new_volume(world, owner=0, group=0, mode=0o755):
@@ -178,6 +182,12 @@ class Pod:
                 (claims[name] / "lost+found").mkdir(0o700)
             self.volumes[claim["metadata"]["name"]] = claims[name]
         for volume in self.spec["volumes"]:
+            if claim := volume.get("persistentVolumeClaim"):
+                self.volumes[volume["name"]] = claims[claim["claimName"]]
+                continue
+            if folder := volume.get("hostPath"):
+                self.volumes[volume["name"]] = folder["path"]
+                continue
             self.volumes[volume["name"]] = directory = new_volume(world, 0, group, 0o2777)
             if secret := volume.get("secret"):
                 expect(secret["secretName"] in secrets or secret.get("optional"), f"the pod waits for {secret}")
@@ -189,6 +199,8 @@ class Pod:
         values, fields = dict(self.links), {"metadata.name": self.host.name, "metadata.namespace": self.namespace}
 
         def expanded(text): return re.sub(r"\$\((\w+)\)", lambda found: values.get(found[1], found[0]), text)
+        for each in spec.get("envFrom", []):
+            values |= self.secrets[each["secretRef"]["name"]]
         for each in spec.get("env", []):
             source = each.get("valueFrom", {})
             if field := source.get("fieldRef"):
@@ -200,7 +212,7 @@ class Pod:
         mounts = [(self.volumes[each["name"]], each["mountPath"], each.get("readOnly"))
                   for each in spec["volumeMounts"]]
         user = "{runAsUser}:{runAsGroup}".format(**self.spec["securityContext"])
-        command = map(expanded, spec["command"])
+        command = map(expanded, spec["command"] + spec.get("args", []))
         self.containers[spec["name"]] = Container(self.image, self.host, command, values, mounts, user)
         return self.containers[spec["name"]]
 
@@ -212,8 +224,11 @@ class Pod:
 
     def passes(self, kind):
         """Whether the first container passes its "startup", "liveness" or "readiness" probe."""
-        spec = self.spec["containers"][0]
         expect(self.main.poll() is None, f"{self.host.name} has ended: {self.main.log.read_text()[-1200:]}")
+        return self.answers(kind)
+
+    def answers(self, kind):
+        spec = self.spec["containers"][0]
         probe = spec[kind + "Probe"]
         if "exec" in probe:
             return self.main.execute(*probe["exec"]["command"], status=None) is not None
