@@ -4,7 +4,7 @@
     Cluster/real_clients.py SET/PROGRAM        such as hf/hf or conda/rclone
 
 Each set is installed once, into ~/.cache/holdfast/clients/SET: the Python sets from PyPI, or from the mirror
-that pip uses, and the sets `conda` and `minio` by micromamba from conda-forge.
+that pip uses, and the sets `conda`, `control-plane` and `minio` by micromamba from conda-forge.
 PyTorch is always a build without CUDA. HOLDFAST_CLIENTS names a directory that has some sets ready.
 """
 
@@ -43,12 +43,14 @@ SETS = {
     "hub036": ["huggingface_hub==0.36.2", XET],
     "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*",
               "kubernetes-client=1.34.3"],
+    # Tests/Kubernetes/run starts the API server and the controller manager.
+    "control-plane": ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd=3.4.16"],
     # Cluster/bench --transfers compares with these.
     "minio": ["minio-server=2025.01.20.14.49.07", "s5cmd=2.3.0"],
     # Cluster/bench --checkpoints runs PyTorch with these.
     "checkpoints": ["numpy==2.4.6", "ml_dtypes==0.7.0", "aiobotocore==3.10.0", "s3fs==2026.9.0"],
 }
-CONDA_SETS = ("conda", "minio")
+CONDA_SETS = ("conda", "control-plane", "minio")
 # Each example of Cluster/examples pins its own packages.
 SETS |= {f"example-{file.parent.name}": re.sub("#.*", "", file.read_text()).split()
          for file in sorted(pathlib.Path(__file__).resolve().parent.glob("examples/*/requirements.txt"))}

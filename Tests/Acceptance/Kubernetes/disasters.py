@@ -1,0 +1,92 @@
+"""A recovery and a restore, with the commands of Docs/Operations/Containers.md."""
+
+import os
+import signal
+import subprocess
+
+import pytest
+
+from harness.checks import expect, same
+
+from ..Watch.pods import new_volume
+
+pytestmark = pytest.mark.xdist_group("disasters")
+ADMIN = "Cluster/kubernetes/admin"
+STOP = "kubectl scale statefulset/holdfast --replicas=0"
+
+
+@pytest.mark.parametrize("survivor", [0, 1, 2])
+def test_any_volume_can_be_the_survivor(operator, survivor):
+    """One other volume is gone, and the third has old data that must not start."""
+    operator(operator.page("Kubernetes"))
+    operator.store()
+    before, lost, stale = operator.claims(), (survivor + 1) % 3, (survivor + 2) % 3
+    recover = f"{ADMIN} recover {survivor}"
+    operator(recover, "yes\n", status=1, says="Stop the nodes first")
+    operator.break_node(stale)
+    operator(f"kubectl delete pvc/data-holdfast-{lost} pod/holdfast-{lost}")
+    operator.wait_for_ready(0)
+    operator.until("the empty pod ran", lambda: f"holdfast-{lost}" in dict(operator.machines.running.copy().values()))
+    operator(STOP)
+    operator(f"{ADMIN} recover 3", "yes\n", status=1, says="must be pod 0, 1 or 2")
+    operator(f"{ADMIN} recover {lost}", "yes\n", status=1, says="cannot be recovered")
+    operator(f"{ADMIN} recover {stale}", "no\n", status=1, says="Its log ends at term")
+    operator(operator.page("Recover a lost quorum").replace("recover 2", f"recover {survivor}"), "yes\n")
+    claim = f"data-holdfast-{survivor}"
+    same(operator.claims()[claim], before[claim], "the survivor's volume is")
+    operator.has_kept(before[f"data-holdfast-{stale}"])
+    operator.finds_it_stored()
+    operator(recover, "yes\n", status=1, says="Stop the nodes first")
+
+
+def install_with_a_backup(operator):
+    """The repository is a folder that all pods have. Returns the variables for the commands of the page."""
+    folder = new_volume(operator.world, 10001, 10001)
+    operator.edit("nodes.yaml", "      volumes:\n", "            - {name: backups, mountPath: /backups}\n"
+                  f"      volumes:\n        - {{name: backups, hostPath: {{path: {folder}}}}}\n")
+    operator(operator.page("Kubernetes"))
+    operator.store()
+    operator("holdfast backup init file:///backups/all --json |"
+             "python3 -c 'import json, sys; print(json.load(sys.stdin)[\"key\"])' >backup.key; holdfast backup run")
+    return {"URL": "file:///backups/all", "AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"}
+
+
+def test_a_restore_into_an_empty_namespace_forms_a_cluster(operator):
+    """Without the secret, the empty pods start no cluster before the restore."""
+    variables = install_with_a_backup(operator)
+    operator("kubectl delete -k Cluster/kubernetes --cascade=foreground; kubectl delete pvc,secret --all")
+    operator("kubectl apply -k Cluster/kubernetes")
+    operator.until("the pods had refused to start", lambda: 3 == sum(
+        pod.main.poll() == 64 for _, pod in operator.machines.running.copy().values()))
+    operator(operator.page("Restore a backup"), "yes\n", **variables)
+    operator.finds_it_stored()
+
+
+def test_a_restore_that_fails_or_is_interrupted_starts_no_node(operator):
+    """It keeps the old volumes, and the next run goes on with the same Job."""
+    variables, plane = install_with_a_backup(operator), operator.plane
+    before, secret = operator.claims(), plane.all("secrets")["holdfast"]["data"]
+    page = operator.page("Restore a backup")
+    prepare = page[:page.index(ADMIN)]
+    operator(f"{prepare}{ADMIN} restore", "yes\n", status=1, says="The Job has failed",
+             **variables | {"URL": "file:///backups/mistyped"})
+    same(operator.claims(), before, "after a mistyped URL, the claims are")
+    operator(f"kubectl delete secret holdfast-restore\n{prepare}", **variables)
+    operator(f"{ADMIN} restore --at '2001-01-01 00:00:00'", "yes\n", status=1, says="The Job has failed")
+    same(plane.all("pods"), {}, "after a failed restore, the pods are")
+    expect("holdfast" not in plane.all("secrets"), "empty pods could start a cluster with the old secret")
+
+    def jobs(): return plane.all("/apis/batch/v1/namespaces/models/jobs")
+    script = operator.world.spawn(operator.words(f"exec {ADMIN} restore <<<yes"), cwd=operator.home,
+                                  env=operator.environment, stdout=subprocess.DEVNULL, start_new_session=True)
+    (job,) = operator.until("the restore had begun", lambda: [
+        name for name, each in jobs().items()
+        if "restore" in each["spec"]["template"]["spec"]["containers"][0]["command"]])
+    os.killpg(script.pid, signal.SIGKILL)
+    operator(f"{ADMIN} recover 1", "yes\n", status=1, says="Another Job exists")
+    output = operator(f"{ADMIN} restore; {ADMIN} update", says=job)
+    expect("job.batch" not in output, "a second Job was created")
+    operator.has_kept(*before.values())
+    operator.finds_it_stored()
+    same((list(plane.all("secrets")), jobs()), (["holdfast"], {}), "the secrets and Jobs that are left are")
+    expect(plane.all("secrets")["holdfast"]["data"] != secret, "the new cluster has the old secret")

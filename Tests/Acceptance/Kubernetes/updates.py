@@ -1,0 +1,87 @@
+"""Updates and a new volume, with the commands of Docs/Operations/Containers.md."""
+
+import pytest
+
+from harness.checks import same
+
+# The tests of a group run one after another, because each has its own control plane.
+pytestmark = pytest.mark.xdist_group("updates")
+ADMIN = "Cluster/kubernetes/admin"
+STRATEGY = "  updateStrategy:\n    type: OnDelete\n"
+
+
+def install_with_rolling_updates(operator):
+    """The manifests of release 0.2.0 name no strategy."""
+    operator.edit("nodes.yaml", STRATEGY, "")
+    operator("\n".join(operator.page("Kubernetes").splitlines()[:2]))
+    operator.until("all were available", lambda: operator.stateful()["status"].get("availableReplicas") == 3)
+    operator.edit("nodes.yaml", "  minReadySeconds", STRATEGY + "  minReadySeconds")
+
+
+def test_a_rolling_update_loses_the_quorum(operator):
+    """This is why the manifest has OnDelete."""
+    install_with_rolling_updates(operator)
+    operator.break_node(0)
+    operator("kubectl set image statefulset/holdfast holdfast=holdfast:mistyped")
+    operator.until("a second voter was deleted", lambda: operator.machines.deleted == ["holdfast-2"])
+    operator.wait_for_ready(0)
+    operator("kubectl exec holdfast-1 -- holdfast cluster status --timeout 5", status=69)
+    operator(f"{ADMIN} update", status=1, says="restarts these pods by itself")
+
+
+def test_no_update_takes_down_a_second_voter(operator):
+    """The change of the strategy restarts nothing. A mistyped image stops one pod, and an unready pod goes first."""
+    machines, update = operator.machines, operator.page("Update")
+    install_with_rolling_updates(operator)
+    operator.store()
+    operator(operator.page("Update", 1))
+    operator(update)
+    same(machines.deleted, [], "the change of the strategy has deleted")
+
+    machines.down_max = 0
+    operator.break_node(0)
+    operator.name_image("mistyped")
+    operator(update, status=1, says="not ready: holdfast-0.", WAIT_SECONDS="15")
+    same(machines.deleted, ["holdfast-0"], "the mistyped image has deleted")
+    operator("kubectl exec holdfast-1 -- holdfast key put a b")
+    operator.name_image("next")
+    operator(update)
+    same(machines.deleted[1:], ["holdfast-0", "holdfast-2", "holdfast-1"], "the corrected image has deleted")
+    same({pod["spec"]["containers"][0]["image"] for pod in operator.plane.all("pods").values()}, {"holdfast:next"},
+         "the images are")
+
+    operator.name_image("mistyped")
+    operator(update, status=1, says="not ready: holdfast-2.", WAIT_SECONDS="15")
+    operator.name_image("next")
+    operator(update)
+    same(machines.deleted[4:], ["holdfast-2", "holdfast-2"], "in a whole cluster, the mistake has deleted")
+    same(machines.down_max, 1, "the most nodes that were down at once is")
+    operator.finds_it_stored()
+
+
+def test_an_update_does_not_trust_a_late_report(operator):
+    """It mends a mistyped first image. Later it restarts nothing beside a dead node whose pod still counts as ready."""
+    machines, update = operator.machines, operator.page("Update")
+    operator.name_image("mistyped")
+    operator(operator.page("Kubernetes"), status=1, says="not ready", WAIT_SECONDS="5")
+    operator.name_image("local")
+    operator(update)
+    machines.deleted.clear()
+    machines.silent.add("holdfast-1")
+    machines.pod("holdfast-1").main.kill()
+    operator.name_image("next")
+    operator(update, status=1, says="holdfast-1 does not answer", WAIT_SECONDS="10")
+    same(machines.deleted, [], "the update has deleted")
+
+
+def test_a_pod_gets_a_new_volume_only_beside_a_quorum(operator):
+    operator(operator.page("Kubernetes"))
+    operator.store()
+    before, replace = operator.claims(), operator.page("Replace a volume")
+    operator.break_node(1)
+    operator(f"{ADMIN} replace 2", "yes\n", status=1, says="not ready: holdfast-1")
+    operator(replace, "no\n", status=1, says="Nothing was changed")
+    same(operator.claims(), before, "after two refusals, the claims are")
+    operator(replace, "yes\n")
+    operator.has_kept(before["data-holdfast-1"])
+    operator.finds_it_stored()
