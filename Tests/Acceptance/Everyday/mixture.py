@@ -19,11 +19,11 @@ from harness.waits import eventually
 
 
 class Mixture:
-    """Two sites of one node each, a repository, and what they must hold."""
+    """Two new sites, a repository, and what they must hold. The soak, ../soak.py, builds on it."""
 
-    def __init__(self, world):
+    def __init__(self, world, primary, standby):
         self.world, self.random, self.numbers = world, world.random, itertools.count(1)
-        self.primary, self.standby, self.place = world.site(), world.site(), world.folder()
+        self.primary, self.standby, self.place = primary, standby, world.folder()
         self.written = State({}, {})
         # It works at both sites. A standby's first token stays with that site, also when it leads.
         self.shared_token = self.primary.token
@@ -179,7 +179,7 @@ class Mixture:
 
 def test_every_order_of_mishaps_keeps_what_was_acknowledged(world):
     """After each step, both sites hold exactly the model, and say nothing better or worse than the truth."""
-    mixture, done = Mixture(world), []
+    mixture, done = Mixture(world, world.site(), world.site()), []
     steps = [mixture.push, mixture.back_up, mixture.switch_over, mixture.promote, mixture.recover_copy,
              mixture.recover_primary, mixture.restore_newest, mixture.restore_older]
     for _ in range(int(os.environ.get("HOLDFAST_MIXTURE_ROUNDS", "1"))):
