@@ -203,9 +203,11 @@ final class Member: Sendable {
 
         // Requests of this process, and the chunks.
         router = Router([LocalTarget(name: "\(endpoint)", inbox: inbox)], learns: false, logger: logger) {
-            endpoint, _ in
+            [state, identity, inbox] endpoint, _ in
+            // Behind a proxy, the others know this node by another address, and name that one when it leads.
+            if state.now.endpoints[identity.node] == endpoint { return LocalTarget(name: "\(endpoint)", inbox: inbox) }
             // Any member may answer.
-            RemoteNode(
+            return RemoteNode(
                 endpoint, loops: loops, settings: settings, check: { _ in nil },
                 greeting: { introduction.greet(0, $0, $1) })
         }
