@@ -74,7 +74,11 @@ struct Restoration: Sendable {
                 let time = try FeedReader.time(of: head.state.revision, rows: rows) ?? 0
                 var batch = WriteBatch()
                 try NewLineage.begin(lineage, member: options.node, leaps: true, rows: rows, into: &batch)
-                NewLineage.keepTokens(of: try AccessTable(at: ReadPoint(head.state), rows: rows), into: &batch)
+                let access = try AccessTable(at: ReadPoint(head.state), rows: rows)
+                if let id = secret.flatMap({ TokenID($0.administratorToken.id) }), access[id]?.state == .revoked {
+                    throw HoldfastError(.preconditionFailed, "The token of this secret was revoked. Use a new secret.")
+                }
+                NewLineage.keepTokens(of: access, into: &batch)
                 let published = try ModelReader.list(at: ReadPoint(head.state), rows: rows).map {
                     (label: "\($0.name)@\($0.version)", revision: $0.publishedRevision)
                 }

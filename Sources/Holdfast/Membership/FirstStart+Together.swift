@@ -55,7 +55,6 @@ extension FirstStart {
 
     /// Formats the directory for a first member. Returns nil if the cluster exists already.
     func foundTogether(_ secret: FoundingSecret) async throws(HoldfastError) -> Door? {
-        try doorway.showPlaceholder(signedBy: secret.authority)
         let door = try await doorway.openForFounder(kept: nil)
         let own = "\(door.address)"
         // Sorted, so that the order of `join` does not matter.
@@ -66,6 +65,8 @@ extension FirstStart {
             // Before the wait, so that a command with --local makes no store here meanwhile.
             let preparation = try await onDisk { try Preparation(at: directory, endpoint: own, join: []) }
             defer { preparation.end() }
+            // Only now may the others count on this node. A refused directory may hold a part of a restore.
+            try doorway.showPlaceholder(signedBy: secret.authority)
             if let node = try await awaitPlace(of: own, among: first, secret.authority.publicKey) {
                 try await onDisk {
                     var request = FormatRequest(

@@ -4,7 +4,8 @@ import os
 
 import pytest
 
-from harness.checks import same
+from harness.checks import expect, same
+from harness.commands import new_token
 from harness.node import Node
 from harness.ports import free_ports
 from harness.sites import Site
@@ -42,3 +43,36 @@ def test_empty_nodes_join_a_restored_cluster_by_its_secret(world, kind):
     restored.kill()
     site.status()
     same(site.pull("m@1"), site.state.models["m@1"], "without the restored node, the files are")
+
+
+def test_a_revoked_secret_is_refused_and_its_unfinished_restore_starts_no_cluster(world):
+    site, secret, node = world.site(), world.path("secret"), Node(1, *free_ports(), world.path("first"))
+    secret.write_text(os.urandom(32).hex())
+    site("snapshot", "save", "old.hfs")
+    world("snapshot", "restore", "old.hfs", "--data", node.directory, "--listen", node.endpoint,
+          "--secret-file", secret)
+    site = Site.of_restored(world, node)
+    first_id = site.json("access", "whoami")["token"]["id"]
+    site.token = new_token(site, "me", "administrator")
+    site("access", "token", "revoke", first_id)
+    site("snapshot", "save", "new.hfs")
+    first, *others = nodes = [Node(number, port, world.path("pod")) for number, port in enumerate(free_ports(3), 1)]
+    world("snapshot", "restore", "new.hfs", "--data", first.directory, "--secret-file", secret, status=2,
+          says="was revoked")
+
+    def start(node, prefix=()):
+        node.start(world.program, prefix=prefix, arguments=[
+            "--listen", node.endpoint, "--secret-file", secret, "--join", ",".join(each.endpoint for each in nodes)])
+    try:
+        for node in others:
+            start(node)
+            eventually("the empty node waited", lambda node=node: "This node waits" in node.log.read_text())
+        # A slow disk gives the others time to look at the first node before it refuses its directory.
+        start(first, ["strace", "-f", "-o", "/dev/null", "-P", str(first.directory / "restoring"), "-e",
+                      "inject=%%stat:delay_enter=1500000"])
+        eventually("the first node ended", lambda: first.ended)
+        expect("part of a restore" in first.log.read_text(), first.log.read_text())
+        same([(node.directory / "identity").exists() for node in others], [False, False], "that they have founded is")
+    finally:
+        for node in nodes:
+            node.kill()
