@@ -17,7 +17,8 @@ extension BackupLocation {
             && environment.first(CredentialOrigin.fileVariable, CredentialOrigin.commandVariable) == nil
         let (access, secret) = (environment.first("AWS_ACCESS_KEY_ID"), environment.first("AWS_SECRET_ACCESS_KEY"))
         let other = environment.first(
-            CredentialOrigin.profileVariable, CredentialOrigin.tokenVariable, CredentialServer.containerVariable)
+            CredentialOrigin.profileVariable, "AWS_DEFAULT_PROFILE", CredentialOrigin.tokenVariable,
+            CredentialServer.containerVariable)
         do throws(Refusal) {
             if takesKeys, let access, let secret {
                 credentials = Credentials(
@@ -26,8 +27,8 @@ extension BackupLocation {
             } else if takesKeys, let half = access ?? secret, let other {
                 throw Refusal(
                     .invalidArgument, "Only \(half.name) is set. Set both keys, or unset it to use \(other.name).")
-            } else if takesKeys, let name = environment.first(CredentialOrigin.profileVariable)?.value {
-                environment = try AWSProfile(name, in: environment).completing(environment)
+            } else if takesKeys, let profile = try AWSProfile(namedIn: environment) {
+                environment = profile.completing(environment)
             }
             url = try environment.completing(url)
         } catch {

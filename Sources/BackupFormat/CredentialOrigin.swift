@@ -36,9 +36,7 @@ indirect enum CredentialOrigin: Sendable {
         case (nil, nil): break
         default: throw Refusal(.invalidArgument, "Both \(fileVariable) and \(commandVariable) are set. Remove one.")
         }
-        let profile = try environment.first(profileVariable).map { name throws(Refusal) in
-            try AWSProfile(name.value, in: environment)
-        }
+        let profile = try AWSProfile(namedIn: environment)
         let completed = profile?.completing(environment) ?? environment
         let assumesRole = profile?["role_arn"] != nil && profile?["web_identity_token_file"] == nil
         if !assumesRole, environment.first(tokenVariable, "AWS_ROLE_ARN") != nil {

@@ -27,28 +27,38 @@ final class RenewedCredentials: S3CredentialSource {
     private let bucket: S3Address
     private let threads: BackupThreads
     private let reading = ByteBudget(bytes: 1)
-    private let isReading = Atomic(false)
+    private let isRenewing = Atomic(false)
     private let last = Mutex<(result: Result<Lease, Refusal>, readAt: NIODeadline)?>(nil)
 
     init(for bucket: S3Address, threads: BackupThreads) { (self.bucket, self.threads) = (bucket, threads) }
 
     func credentials(insteadOf refused: S3Credentials?) async throws(Refusal) -> S3Credentials {
+        guard let lease = lease(insteadOf: refused) else {
+            return try await renew(insteadOf: refused).get().credentials
+        }
         // Keeps (3).
-        if isReading.load(ordering: .relaxed), let lease = lease(insteadOf: refused) { return lease.credentials }
+        if Self.now >= lease.renewal, !isRenewing.exchange(true, ordering: .relaxed) {
+            Task {
+                _ = await renew(insteadOf: nil)
+                isRenewing.store(false, ordering: .relaxed)
+            }
+        }
+        return lease.credentials
+    }
+
+    private func renew(insteadOf refused: S3Credentials?) async -> Result<Lease, Refusal> {
         let asked = NIODeadline.now()
-        guard (try? await reading.take(1)) != nil else { throw .cancelled }
+        guard (try? await reading.take(1)) != nil else { return .failure(.cancelled) }
         defer { reading.give(1) }
         // All requests that have waited for one reading share it.
-        if let known = last.withLock({ $0 }), known.readAt > asked { return try known.result.get().credentials }
-        if let lease = lease(insteadOf: refused), Self.now < lease.renewal { return lease.credentials }
-        isReading.store(true, ordering: .relaxed)
-        defer { isReading.store(false, ordering: .relaxed) }
+        if let known = last.withLock({ $0 }), known.readAt > asked { return known.result }
+        if let lease = lease(insteadOf: refused), Self.now < lease.renewal { return .success(lease) }
         var result: Result<Lease, Refusal>
         do {
             result = .success(try await read())
         } catch {
             // The other requests were not cancelled, and must not share this failure.
-            guard !Task.isCancelled else { throw .cancelled }
+            guard !Task.isCancelled else { return .failure(.cancelled) }
             result = .failure(error)
             // Keeps (3).
             if var lease = lease(insteadOf: refused) {
@@ -57,7 +67,7 @@ final class RenewedCredentials: S3CredentialSource {
             }
         }
         last.withLock { [result] in $0 = (result, .now()) }
-        return try result.get().credentials
+        return result
     }
 
     private static var now: Int { Int(WallClock.milliseconds) }

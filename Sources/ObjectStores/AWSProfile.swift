@@ -13,6 +13,12 @@ package struct AWSProfile: Sendable {
     /// The section that `services` names. Its settings are called like `s3.endpoint_url`.
     private let services: Section
 
+    /// The profile that the variables name; nil if they name none.
+    package init?(namedIn environment: S3Environment) throws(Refusal) {
+        guard let name = environment.first("AWS_PROFILE", "AWS_DEFAULT_PROFILE") else { return nil }
+        try self.init(name.value, in: environment)
+    }
+
     /// Reads both files, so it may block. Throws if neither has the profile.
     package init(_ name: String, in environment: S3Environment) throws(Refusal) {
         let folder = (environment.first("HOME")?.value ?? "") + "/.aws"

@@ -100,7 +100,12 @@ final class S3Session: Sendable {
             }
             if trouble.blamesCredentials, !hasRenewed {
                 let refused = credentials
-                (credentials, hasRenewed) = (try await self.credentials(insteadOf: refused), true)
+                hasRenewed = true
+                do throws(Refusal) {
+                    credentials = try await self.credentials(insteadOf: refused)
+                } catch {
+                    trouble.refusal = error  // Keeps (2).
+                }
                 if credentials != refused { continue }
             }
             if trouble.mayHaveHappened && request.method != .GET { mayHaveChanged = true }

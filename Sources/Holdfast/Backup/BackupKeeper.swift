@@ -178,11 +178,9 @@ final class BackupKeeper: Sendable {
             }
             return value
         } catch {
-            guard !Task.isCancelled, service.isInCharge, service.owner != nil,
-                ![.notFound, .invalidArgument].contains(error.code)
-            else {
-                throw error
-            }
+            // Only a verification takes a caller's choice. Other invalid arguments are this node's own settings.
+            let isOfCaller = error.code == .notFound || (error.code == .invalidArgument && work == "verification")
+            guard !Task.isCancelled, service.isInCharge, service.owner != nil, !isOfCaller else { throw error }
             let reason = String(error.message.prefix(1_000))
             if state.withLock({ $0.standing.failures.updateValue(reason, forKey: work) }) == nil {
                 node.log(.warning, "The \(work) has failed.", ["repository": name, "reason": reason])

@@ -17,7 +17,7 @@ import pytest
 from harness.checks import expect, same
 from harness.liar import Liar, signing_key
 from harness.times import now
-from harness.waits import until
+from harness.waits import eventually, until
 
 from .buckets import COMMAND, NO_KEYS, bucket, stamp
 
@@ -179,7 +179,7 @@ aws_access_key_id = hidden
     world("backup", "list", "--repository", place.url.split("?")[0], "--key", place.key, AWS_PROFILE="keys",
           HTTPS_PROXY=issuer.url)
     same((place.liar.requests[-1].token, place.liar.requests[-1].region), ("kept", "eu-north-1"), "the request has")
-    same(identity(world, place, AWS_PROFILE="process"), "process", "the token is")
+    same(identity(world, place, AWS_DEFAULT_PROFILE="process"), "process", "the token is")
     same(identity(world, place, AWS_PROFILE="role"), "sts-1", "the token is")
     [question] = issuer.asked
     expect(is_signed(question) and question.headers["x-amz-security-token"] == "kept", "STS got a wrong signature")
@@ -222,3 +222,15 @@ def test_the_bucket_renews_its_role_before_it_expires(world, place, issuer):
     site.publish("m@1")
     until("the node renewed unasked", lambda: site("bucket", "check") and len(issuer.asked) > asked, 60)
     expect(all(each.token.startswith("sts-") for each in place.liar.requests), "a request had no role")
+
+
+def test_a_leader_without_the_role_raises_a_condition(world, place, issuer):
+    site = world.site(environment=web_identity(world, issuer))
+    site.adopt(place, "--every", "1h")
+    site.back_up()
+    site.nodes[0].kill()
+    site.nodes[0].start(world.program)
+    site.status()
+    site.write("key")
+    eventually("the status warned", lambda: site.condition("backup-failed"))
+    site("backup", "list", status=64, says="needs credentials")
