@@ -163,7 +163,8 @@ def left_out(chosen):
     """A line for each stage that this run does not have, and one for the checks that no stage has."""
     chosen = [stage for stage in chosen if stage.name != "campaign" or campaign()]
     stages = [f"{stage.name}: {stage.what}" for stage in [*SHORT, *LONG] if stage not in chosen]
-    return [*stages, "in no stage: Tests/upgrade, Tests/embed, Tests/fuzz, Tests/sanitize and Tests/mutations"]
+    return [*stages, "in no stage: Tests/upgrade, Tests/embed, Tests/fuzz, Tests/sanitize, Tests/mutations, "
+                     "Tests/soak, Tests/arm64 and Tests/Kubernetes/run"]
 
 
 def with_needs(chosen):

@@ -10,6 +10,7 @@ from harness.doors import Gateway, node_door
 from harness.folders import files_in, write_files
 from harness.homes import QUICK, Home, drop_cache, stored
 from harness.hub_commits import commit, inline
+from harness.manual import extract
 from harness.pairs import await_standby, follow
 from harness.waits import eventually, until
 
@@ -101,6 +102,7 @@ def test_500000_tensors_pass_every_path(world, monkeypatch):
     expect(files_in(followed / "current") == files, "the follower has other files")
     site.adopt(place)
     site.back_up()
+    expect(extract(world, place, "org/m@1") == files, "the manual's script gave other files")
     site("model", "copy", "org/m@1", "copy")
     other = upgraded(world)
     other("backup", "extract", "--model", "org/m@1", *place.options)
