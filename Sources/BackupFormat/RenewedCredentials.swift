@@ -28,6 +28,7 @@ final class RenewedCredentials: S3CredentialSource {
     private let threads: BackupThreads
     private let reading = ByteBudget(bytes: 1)
     private let isRenewing = Atomic(false)
+    private let held = Mutex<Lease?>(nil)
     private let last = Mutex<(result: Result<Lease, Refusal>, readAt: NIODeadline)?>(nil)
 
     init(for bucket: S3Address, threads: BackupThreads) { (self.bucket, self.threads) = (bucket, threads) }
@@ -66,6 +67,7 @@ final class RenewedCredentials: S3CredentialSource {
                 result = .success(lease)
             }
         }
+        if case .success(let lease) = result { held.withLock { $0 = lease } }
         last.withLock { [result] in $0 = (result, .now()) }
         return result
     }
@@ -74,7 +76,7 @@ final class RenewedCredentials: S3CredentialSource {
 
     /// The last credentials, unless they have expired or were refused.
     private func lease(insteadOf refused: S3Credentials?) -> Lease? {
-        guard case .success(let lease)? = last.withLock({ $0?.result }) else { return nil }
+        guard let lease = held.withLock({ $0 }) else { return nil }
         return lease.credentials != refused && Self.now < lease.end ? lease : nil
     }
 

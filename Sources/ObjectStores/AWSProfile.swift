@@ -21,11 +21,12 @@ package struct AWSProfile: Sendable {
 
     /// Reads both files, so it may block. Throws if neither has the profile.
     package init(_ name: String, in environment: S3Environment) throws(Refusal) {
-        let folder = (environment.first("HOME")?.value ?? "") + "/.aws"
-        let secretsPath = environment.first("AWS_SHARED_CREDENTIALS_FILE")?.value ?? folder + "/credentials"
-        let configPath = environment.first("AWS_CONFIG_FILE")?.value ?? folder + "/config"
-        let (secrets, all) = (try Self.sections(of: secretsPath)[name], try Self.sections(of: configPath))
-        guard let config = all["profile \(name)"] ?? (name == "default" ? all[name] : nil) ?? secrets.map({ _ in [:] })
+        let (secretsPath, all) = try Self.file("credentials", or: "AWS_SHARED_CREDENTIALS_FILE", in: environment)
+        let (configPath, configs) = try Self.file("config", or: "AWS_CONFIG_FILE", in: environment)
+        let secrets = all[name]
+        guard
+            let config = configs["profile \(name)"] ?? (name == "default" ? configs[name] : nil)
+                ?? secrets.map({ _ in [:] })
         else {
             throw Refusal(
                 .invalidArgument,
@@ -35,11 +36,16 @@ package struct AWSProfile: Sendable {
         self.name = name
         keys = (try Self.keys(in: secrets ?? [:], of: name), try Self.keys(in: config, of: name))
         values = config.merging(secrets ?? [:]) { $1 }
-        services = values["services"].flatMap { all["services \($0)"] } ?? [:]
+        services = values["services"].flatMap { configs["services \($0)"] }?.filter { !$1.isEmpty } ?? [:]
+        // Without such a setting, the profile would mean another identity.
+        for setting in ["role_arn", "web_identity_token_file", "credential_process"] where values[setting] == "" {
+            throw Refusal(
+                .invalidArgument, "In the AWS profile '\(name)', \(setting) is empty. Fill it in, or remove it.")
+        }
     }
 
     /// A setting; nil if it is missing or empty.
-    package subscript(setting: String) -> String? { values[setting] }
+    package subscript(setting: String) -> String? { values[setting].flatMap { $0.isEmpty ? nil : $0 } }
 
     /// The variables, with this profile's region, endpoints and authority in place of those that are not set.
     package func completing(_ environment: S3Environment) -> S3Environment {
@@ -56,6 +62,7 @@ package struct AWSProfile: Sendable {
     }
 
     private static func keys(in section: Section, of name: String) throws(Refusal) -> S3Credentials? {
+        let section = section.filter { !$1.isEmpty }
         switch (section["aws_access_key_id"], section["aws_secret_access_key"]) {
         case (let access?, let secret?):
             return S3Credentials(accessKey: access, secretKey: secret, sessionToken: section["aws_session_token"])
@@ -66,15 +73,27 @@ package struct AWSProfile: Sendable {
         }
     }
 
-    /// The sections of a file by their titles. A missing file has none.
-    private static func sections(of path: String) throws(Refusal) -> [String: Section] {
-        let bytes: [UInt8]
+    /// Reads a file of `~/.aws`, which may be missing, or the one that a variable names, which must exist.
+    private static func file(_ name: String, or variable: String, in environment: S3Environment) throws(Refusal)
+        -> (path: String, sections: [String: Section])
+    {
+        let named = environment.first(variable)?.value
+        let path = named ?? "\(environment.first("HOME")?.value ?? "")/.aws/\(name)"
+        let bytes: [UInt8]?
         do {
-            bytes = try PrivateFile.read(path) ?? []
+            bytes = try PrivateFile.read(path)
         } catch {
             throw Refusal(.permissionDenied, "Holdfast \(error). Correct that, or unset AWS_PROFILE.")
         }
-        var (sections, title) = ([String: Section](), "")
+        guard bytes != nil || named == nil else {
+            throw Refusal(.invalidArgument, "\(variable) names \(path), which does not exist.")
+        }
+        return (path, try sections(in: bytes ?? [], of: path))
+    }
+
+    /// The sections by their titles.
+    private static func sections(in bytes: [UInt8], of path: String) throws(Refusal) -> [String: Section] {
+        var (sections, title, seen) = ([String: Section](), "", Set<String>())
         // A setting without a value, whose own settings follow with more indentation.
         var outer: (name: String, depth: Int)?
         let lines = String(decoding: SavedText.utf8(bytes), as: UTF8.self)
@@ -84,7 +103,7 @@ package struct AWSProfile: Sendable {
             guard let first = text.first, first != "#", first != ";" else { continue }
             if first == "[", let end = text.firstIndex(of: "]") {
                 let words = text[..<end].dropFirst().split { $0.isWhitespace || $0 == "\"" || $0 == "'" }
-                (title, outer) = (words.joined(separator: " "), nil)
+                (title, outer, seen) = (words.joined(separator: " "), nil, [])
                 sections[title] = sections[title] ?? [:]
                 continue
             }
@@ -101,7 +120,10 @@ package struct AWSProfile: Sendable {
             } else {
                 outer = value.isEmpty ? (name, depth) : nil
             }
-            sections[title, default: [:]][name] = value.isEmpty ? nil : String(value)
+            guard seen.insert(name).inserted else {
+                throw Refusal(.invalidArgument, "Line \(number) of \(path) repeats a setting. Is a [SECTION] missing?")
+            }
+            sections[title, default: [:]][name] = String(value)
         }
         return sections
     }

@@ -190,8 +190,11 @@ aws_access_key_id = hidden
     same(identity(world, place, AWS_PROFILE="typo", **{COMMAND: f"echo '{document}'"}), "process", "the token is")
     for name, says in (("circle", "circle of"), ("sso", COMMAND), ("half", "needs both"), ("empty", "no credentials")):
         refused(world, place, 64, says, AWS_PROFILE=name, **container(world, issuer))
-    (world.work / ".aws/config").write_text("[default]\nhidden\n")
-    refused(world, place, 64, "Line 2 of", AWS_PROFILE="keys")
+    refused(world, place, 64, "does not exist", AWS_PROFILE="keys", AWS_CONFIG_FILE="$HOME/.aws/config")
+    for text, says in (("hidden", "Line 2 of"), (f"{KEYS}#[profile next]\n{KEYS}", "Line 5 of"),
+                       ("role_arn =\nsource_profile = keys", "role_arn is empty")):
+        (world.work / ".aws/config").write_text(f"[profile keys]\n{text}\n")
+        refused(world, place, 64, says, AWS_PROFILE="keys")
 
 
 @pytest.mark.parametrize("role", [web_identity, container])
@@ -222,6 +225,17 @@ def test_the_bucket_renews_its_role_before_it_expires(world, place, issuer):
     site.publish("m@1")
     until("the node renewed unasked", lambda: site("bucket", "check") and len(issuer.asked) > asked, 60)
     expect(all(each.token.startswith("sts-") for each in place.liar.requests), "a request had no role")
+
+
+def test_a_refusal_during_an_outage_of_sts_does_not_discard_the_credentials(world, place, issuer):
+    site = world.site(environment=web_identity(world, issuer))
+    site.adopt(place)
+    site.back_up()
+    issuer.hook = lambda: (503, "")
+    place.liar.hook = lambda request: "expired"
+    site("backup", "list", status=69, says="gives no credentials")
+    place.liar.hook = None
+    site.back_up()
 
 
 def test_a_leader_without_the_role_raises_a_condition(world, place, issuer):
