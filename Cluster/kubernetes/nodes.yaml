@@ -3,7 +3,10 @@ kind: StatefulSet
 metadata:
   name: holdfast
 spec:
+  # Change the number here. After `kubectl scale`, the next `apply` would stop the added voters all at once.
   replicas: 3
+  # A recovery and a restore begin by scaling to 0.
+  persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   serviceName: holdfast-nodes
   # The first pod cannot get ready without the others.
   podManagementPolicy: Parallel
@@ -34,6 +37,7 @@ spec:
                   matchLabels:
                     app.kubernetes.io/name: holdfast
       nodeSelector:
+        # The processor that you built the image for.
         kubernetes.io/arch: amd64
       automountServiceAccountToken: false
       enableServiceLinks: false

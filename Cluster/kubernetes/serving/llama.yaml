@@ -14,6 +14,7 @@ spec:
         app.kubernetes.io/name: llama
     spec:
       nodeSelector:
+        # The processor that you built the image for.
         kubernetes.io/arch: amd64
       automountServiceAccountToken: false
       enableServiceLinks: false

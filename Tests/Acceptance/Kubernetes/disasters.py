@@ -90,3 +90,28 @@ def test_a_restore_that_fails_or_is_interrupted_starts_no_node(operator):
     operator.finds_it_stored()
     same((list(plane.all("secrets")), jobs()), (["holdfast"], {}), "the secrets and Jobs that are left are")
     expect(plane.all("secrets")["holdfast"]["data"] != secret, "the new cluster has the old secret")
+
+
+def test_mistakes_and_a_second_operator_stop_no_second_voter(operator):
+    """Claims lack their label, a restore gets --help, two replacements begin together, and a phase is out of date."""
+    variables, machines = install_with_a_backup(operator), operator.machines
+    before = operator.claims()
+    operator("kubectl label pvc/data-holdfast-1 pvc/data-holdfast-2 app.kubernetes.io/name-")
+    operator(f"{ADMIN} restore --help", status=1, says="takes no --help")
+    operator(operator.page("Restore a backup"), "yes\n", **variables)
+    operator.has_kept(*before.values())
+    operator.finds_it_stored()
+
+    machines.deleted.clear()
+    operator(f"{ADMIN} replace 1 <<<yes & {ADMIN} replace 2 <<<yes & wait", says="Another admin")
+    same(len(machines.deleted), 1, "the number of deleted pods is")
+
+    machines.deleted.clear()
+    machines.silent.add("holdfast-2")
+    operator.plane.request("PATCH", "pods/holdfast-2/status",
+                           {"status": {"phase": "Pending", "conditions": [{"type": "Ready", "status": "False"}]}})
+    machines.pod("holdfast-1").main.kill()
+    operator.wait_for_ready(1)
+    operator.name_image("mistyped")
+    operator(operator.page("Update"), status=1, says="The time is over", WAIT_SECONDS="4")
+    same(machines.deleted, [], "the deleted pods are")
