@@ -136,7 +136,19 @@ def test_a_full_target_fails_the_backup_and_can_be_freed(world):
 
     def used(): return sum(map(len, list(place.liar.objects.values())))
     room = used() + 350_000
-    place.liar.hook = lambda request: "full" if request.method == "PUT" and used() + len(request.body) > room else None
+
+    def fill(request):
+        """Uploads that are not stored yet count too. Otherwise several would find the same room."""
+        with place.liar.lock:
+            for name in promised.keys() & (place.liar.objects.keys() | set(request.names)):
+                del promised[name]
+            if request.method == "PUT":
+                if used() + sum(promised.values()) + len(request.body) > room:
+                    return "full"
+                promised[request.name] = len(request.body)
+        return None
+    promised = {}
+    place.liar.hook = fill
     site("backup", "run", *place.options, status="failure", says="full")
     same(world.listed(place), [old, kept], "the backups are")
     world.restores(place, state, old)
