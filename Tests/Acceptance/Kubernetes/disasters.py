@@ -39,15 +39,18 @@ def test_any_volume_can_be_the_survivor(operator, survivor):
     operator(recover, "yes\n", status=1, says="Stop the nodes first")
 
 
-def install_with_a_backup(operator):
+def install_with_a_backup(operator, excluded=None):
     """The repository is a folder that all pods have. Returns the variables for the commands of the page."""
     folder = new_volume(operator.world, 10001, 10001)
     operator.edit("nodes.yaml", "      volumes:\n", "            - {name: backups, mountPath: /backups}\n"
                   f"      volumes:\n        - {{name: backups, hostPath: {{path: {folder}}}}}\n")
     operator(operator.page("Kubernetes"))
-    operator.store()
     operator("holdfast backup init file:///backups/all --json |"
-             "python3 -c 'import json, sys; print(json.load(sys.stdin)[\"key\"])' >backup.key; holdfast backup run")
+             "python3 -c 'import json, sys; print(json.load(sys.stdin)[\"key\"])' >backup.key")
+    if excluded:
+        operator(f"holdfast backup schedule set --exclude '{excluded}'")
+    operator.store()
+    operator("holdfast backup run")
     return {"URL": "file:///backups/all", "AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"}
 
 
@@ -115,3 +118,13 @@ def test_mistakes_and_a_second_operator_stop_no_second_voter(operator):
     operator.name_image("mistyped")
     operator(operator.page("Update"), status=1, says="The time is over", WAIT_SECONDS="4")
     same(machines.deleted, [], "the deleted pods are")
+
+
+def test_the_only_voter_is_not_replaced(operator):
+    """The backup lacks a model, so the other two pods get ready, but stay learners."""
+    variables, page = install_with_a_backup(operator, excluded="team/*"), operator.page("Restore a backup")
+    operator(page[:page.index(f"{ADMIN} update")], "yes\n", **variables)
+    operator.wait_for_ready(3)
+    before = operator.claims()
+    operator(f"{ADMIN} replace 0", "yes\n", status=1, says="no majority")
+    same(operator.claims(), before, "the claims are")
