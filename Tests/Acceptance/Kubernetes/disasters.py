@@ -86,6 +86,8 @@ def test_a_restore_that_fails_or_is_interrupted_starts_no_node(operator):
         name for name, each in jobs().items()
         if "restore" in each["spec"]["template"]["spec"]["containers"][0]["command"]])
     os.killpg(script.pid, signal.SIGKILL)
+    operator(f"{ADMIN} restore", "yes\n", status=1, says="kubectl delete configmap holdfast-admin")
+    operator("kubectl delete configmap holdfast-admin")
     operator(f"{ADMIN} recover 1", "yes\n", status=1, says="Another Job exists")
     output = operator(f"{ADMIN} restore; {ADMIN} update", says=job)
     expect("job.batch" not in output, "a second Job was created")
