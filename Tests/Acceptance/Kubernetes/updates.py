@@ -1,5 +1,7 @@
 """Updates and a new volume, with the commands of Docs/Operations/Containers.md."""
 
+import json
+
 import pytest
 
 from harness.checks import same
@@ -85,3 +87,19 @@ def test_a_pod_gets_a_new_volume_only_beside_a_quorum(operator):
     operator(replace, "yes\n")
     operator.has_kept(before["data-holdfast-1"])
     operator.finds_it_stored()
+
+
+def test_the_leader_is_not_replaced_while_the_others_cannot_reach_each_other(operator):
+    def roles(number):
+        nodes = json.loads(operator(f"kubectl exec holdfast-{number} -- holdfast cluster status --json"))["nodes"]
+        return {int(each["endpoint"].split(".")[0][-1]): each["role"] for each in nodes}
+
+    operator(operator.page("Kubernetes"))
+    (leader,) = (number for number, role in roles(0).items() if role == "leader")
+    first, second = {0, 1, 2} - {leader}
+    hosts = [operator.machines.pod(f"holdfast-{number}").host for number in (first, second)]
+    for host, other in (hosts, hosts[::-1]):
+        host.ip(f"route add blackhole {other.address}/32")
+    operator.until("the link was cut", lambda: roles(first)[second] == "unreachable")
+    operator(f"{ADMIN} replace {leader}", "yes\n", status=1, says="finds another node silent")
+    operator("holdfast key put colour blue")
