@@ -13,6 +13,7 @@ from ..Watch.pods import Host, Pod, call, new_volume
 
 KUBECTL = """#!/bin/sh
 # Without a kubelet, the API server cannot do `exec` and `logs`.
+case $1:$3 in --context=*:exec | --context=*:logs) shift 2 ;; esac
 case $1 in
 exec) pod=$2; shift 3; exec sh {folder}/"$pod".exec "$@" ;;
 logs) exec cat {folder}/"${{2#job/}}".log ;;

@@ -1,10 +1,13 @@
 """Updates and a new volume, with the commands of Docs/Operations/Containers.md."""
 
 import json
+import subprocess
 
 import pytest
 
 from harness.checks import same
+
+from ..Watch.pods import call
 
 # The tests of a group run one after another, because each has its own control plane.
 pytestmark = pytest.mark.xdist_group("updates")
@@ -103,3 +106,43 @@ def test_the_leader_is_not_replaced_while_the_others_cannot_reach_each_other(ope
     operator.until("the link was cut", lambda: roles(first)[second] == "unreachable")
     operator(f"{ADMIN} replace {leader}", "yes\n", status=1, says="finds another node silent")
     operator("holdfast key put colour blue")
+
+
+def test_the_script_stays_in_the_namespace_in_which_it_began(operator):
+    """No machine runs the pods of the other namespace."""
+    operator(operator.page("Kubernetes"))
+    before, use, log = operator.claims(), "kubectl config set-context --current --namespace=", operator.home / "said"
+    operator(f"kubectl create namespace staging; {use}staging; kubectl apply -k Cluster/kubernetes")
+    script = operator.world.spawn(operator.words(f"exec {ADMIN} replace 1 2>{log}"), cwd=operator.home,
+                                  env=operator.environment, stdin=subprocess.PIPE)
+    operator.until("the script asked", lambda: log.exists() and "Type yes" in log.read_text())
+    operator(f"{use}models")
+    script.communicate(b"yes\n", timeout=180)
+    same((script.returncode, operator.claims()), (1, before), "the status and the claims are")
+
+
+def test_a_volume_with_writes_that_the_others_lack_is_not_replaced(operator):
+    """The other two volumes come back from older snapshots."""
+    def scale(count):
+        operator(f"kubectl scale statefulset/holdfast --replicas={count}")
+        operator.until(f"{count} pods existed", lambda: len(operator.plane.all("pods")) == count)
+
+    operator(operator.page("Kubernetes"))
+    before = operator.claims()
+    folders = [operator.machines.volumes[before[f"data-holdfast-{number}"]] for number in (0, 1)]
+    scale(0)
+    for folder in folders:
+        call("cp", "-a", folder, f"{folder}.snapshot")
+    scale(3)
+    operator(f"{ADMIN} update")
+    operator.store()
+    scale(0)
+    for folder in folders:
+        call("sh", "-ec", f"mv {folder} {folder}.newer; mv {folder}.snapshot {folder}")
+    scale(2)
+    operator.wait_for_ready(2)
+    operator("holdfast key put other write")
+    scale(3)
+    operator.until("the status named the writes", lambda: "cluster orphans" in operator("holdfast cluster status"))
+    operator(f"{ADMIN} replace 2", "yes\n", status=1, says="writes that the others lack")
+    same(operator.claims(), before, "the claims are")
