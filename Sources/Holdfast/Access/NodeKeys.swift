@@ -51,21 +51,26 @@ struct NodeKeys: Sendable {
         try keys.write(to: layout, firstToken: secret.administratorToken)
     }
 
-    /// The same for a restored node. With a secret, its cluster has already left the secret's authority. Otherwise empty
-    /// nodes would take it for a first member that waits, and start an empty cluster beside it.
+    /// Gives a restored directory its keys. With a secret, empty nodes can join it.
     static func found(_ layout: DataLayout, as node: UInt64, restoredWith secret: FoundingSecret?)
         throws(DirectoryError)
     {
         guard let secret else { return try found(layout, as: node) }
         let keys: NodeKeys
         do {
-            let first = try NodeKeys(founding: node, authority: secret.authority)
-            let trust = try first.succeeding(in: ReplicatedState(members: Members(voters: [node])))
-            keys = try NodeKeys(node: node, key: first.key, trust: trust)
+            keys = try NodeKeys(founding: node, authority: secret.authority).leavingSecret(version: 0)
         } catch {
             throw DirectoryError(.inputOutput, error.message)
         }
         try keys.write(to: layout, firstToken: secret.administratorToken)
+    }
+
+    /// The keys under a new authority, for a node that a restore or a recovery has left alone. Under the secret's
+    /// authority it would look like a waiting first member, and empty nodes would start an empty cluster beside it.
+    func leavingSecret(version: UInt64) throws(HoldfastError) -> NodeKeys {
+        var next = try succeeding(in: ReplicatedState(members: Members(voters: [node])))
+        next.version = version
+        return try NodeKeys(node: node, key: key, trust: next)
     }
 
     /// Writes the keys into a directory that is being formatted.

@@ -1,3 +1,4 @@
+internal import Certificates
 internal import Logging
 internal import RaftCore
 internal import ReplicaCore
@@ -101,6 +102,13 @@ struct Recovery {
                 try stores.rows.write(batch)
             }
             try stores.rows.flush()
+            let files = KeyFiles(directory.layout)
+            let keys = try NodeKeys(node: directory.identity.node, key: files.readKey(), trust: files.readTrust())
+            if keys.trust.isShared {
+                // The higher version keeps the node from going back to the trust in its rows.
+                let own = try keys.leavingSecret(version: max(keys.trust.version, applier.trust?.version ?? 0) + 1)
+                try files.write(own.trust, pem: own.root.pem)
+            }
             try beginLog(after: applier.state)
             return (mark.lineage, try directory.endRecovery(mark))
         } catch {

@@ -76,3 +76,27 @@ def test_a_revoked_secret_is_refused_and_its_unfinished_restore_starts_no_cluste
     finally:
         for node in nodes:
             node.kill()
+
+
+def test_empty_nodes_join_a_recovered_cluster_that_never_met_its_third_member(world):
+    """That cluster still had the secret's authority. The survivor must leave it before its first start."""
+    site = Site(world)
+    site.format(3)
+    survivor, *others = site.nodes
+    for node in site.nodes[:2]:
+        site.start(node)
+    site.status()
+    site.write("key")
+    for node in site.nodes:
+        node.kill()
+    authority = (survivor.directory / "ca.pem").read_bytes()
+    world("cluster", "recover", "--from-survivors", "--data", survivor.directory, "--yes")
+    expect((survivor.directory / "ca.pem").read_bytes() != authority, "the survivor has the secret's authority")
+    for node in others:
+        node.remove()
+    for node in (*others, survivor):
+        node.start(world.program, arguments=["--listen", node.endpoint, "--secret-file", site.work / "secret", "--join",
+                                             site.endpoints])
+    eventually("all nodes voted", lambda: [
+        each["role"] in ("leader", "follower") for each in site.status()["nodes"]] == [True] * 3)
+    site.holds(site.state)
