@@ -284,7 +284,8 @@ private typealias Bench = FollowerBench
         #expect(bench.engine == "1")
     }
 
-    @Test(arguments: UInt64(1)...20)
+    // These cases never suspend. Side by side they would take every thread, and stall the tests that have deadlines.
+    @Test(.serialized, arguments: UInt64(1)...20)
     func `seeded orders of moves, deletions, failures and restarts keep the rules`(first: UInt64) {
         for seed in first * 10..<first * 10 + 10 {
             var bench = Bench(seed: seed)
