@@ -98,7 +98,7 @@ def test_a_restore_that_fails_or_is_interrupted_starts_no_node(operator):
 
 
 def test_mistakes_and_a_second_operator_stop_no_second_voter(operator):
-    """Claims lack their label, a restore gets --help, two replacements begin together, and a phase is out of date."""
+    """Claims lack their label, a restore gets --help, two replacements begin together, and a kubelet is silent."""
     variables, machines = install_with_a_backup(operator), operator.machines
     before = operator.claims()
     operator("kubectl label pvc/data-holdfast-1 pvc/data-holdfast-2 app.kubernetes.io/name-")
@@ -115,6 +115,8 @@ def test_mistakes_and_a_second_operator_stop_no_second_voter(operator):
     machines.silent.add("holdfast-2")
     operator.plane.request("PATCH", "pods/holdfast-2/status",
                            {"status": {"phase": "Pending", "conditions": [{"type": "Ready", "status": "False"}]}})
+    wrapper = machines.folder / "kubectl"
+    wrapper.write_text(wrapper.read_text().replace("exec) pod=$2;", "exec) pod=$2; [ $pod != holdfast-2 ] || exit 1;"))
     machines.pod("holdfast-1").main.kill()
     operator.wait_for_ready(1)
     operator.name_image("mistyped")

@@ -143,6 +143,7 @@ def test_a_volume_with_writes_that_the_others_lack_is_not_replaced(operator):
     operator.wait_for_ready(2)
     operator("holdfast key put other write")
     scale(3)
-    operator.until("the status named the writes", lambda: "cluster orphans" in operator("holdfast cluster status"))
+    operator.until("the status named the writes",
+                   lambda: "cluster orphans" in operator("holdfast cluster status || true"))
     operator(f"{ADMIN} replace 2", "yes\n", status=1, says="writes that the others lack")
     same(operator.claims(), before, "the claims are")
