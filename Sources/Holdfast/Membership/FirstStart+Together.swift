@@ -9,12 +9,15 @@ internal import Transport
 //
 // An empty disk does not say whether the cluster is new or the disk was lost. The certificates of the other nodes do,
 // because a cluster leaves the secret's authority when it has met all its first members. A node founds only when it has
-// seen all others. So two nodes that lose their disks never make a second cluster while the third is down.
+// seen all others, and none of them has met an earlier disk of it. So empty nodes never make a second cluster beside one
+// that may have writes.
 extension FirstStart {
     /// What the certificates of another node say about it.
     private enum Sight {
-        /// It has the same secret, and waits too, or its cluster still lacks a first member.
+        /// It has the same secret, and waits too.
         case founding
+        /// It is formatted, and its cluster still lacks a first member.
+        case begun
         /// Its cluster came from this secret, and has met all first members.
         case established
         /// Its cluster did not come from this secret.
@@ -32,7 +35,7 @@ extension FirstStart {
             } else if chain.path(to: authority.fingerprint) == nil {
                 self = .foreign
             } else {
-                self = chain.others.contains { $0.role == .authority && $0.key != authority } ? .established : .founding
+                self = chain.others.contains { $0.role == .authority && $0.key != authority } ? .established : .begun
             }
         }
     }
@@ -67,7 +70,7 @@ extension FirstStart {
             defer { preparation.end() }
             // Only now may the others count on this node. A refused directory may hold a part of a restore.
             try doorway.showPlaceholder(signedBy: secret.authority)
-            if let node = try await awaitPlace(of: own, among: first, secret.authority.publicKey) {
+            if let node = try await awaitPlace(of: own, among: first, secret) {
                 try await onDisk {
                     var request = FormatRequest(
                         node: node, cluster: "holdfast", token: secret.authority.publicKey.fingerprint.hex,
@@ -107,10 +110,24 @@ extension FirstStart {
         return old
     }
 
+    /// The first members whose disks another one has seen; nil if it does not answer.
+    private func members(metBy other: String, _ secret: FoundingSecret) async throws(HoldfastError) -> [UInt64]? {
+        do throws(HoldfastError) {
+            return try await asking([other], with: secret.administratorToken) { (cluster) throws(HoldfastError) in
+                try await cluster.router.call(
+                    ClusterRequests.members, Nothing(), .stale, deadline: .now() + .seconds(4))
+            }.met ?? []
+        } catch {
+            guard Attempts.isWorthRepeating(error.code) else { throw error }
+            return nil
+        }
+    }
+
     /// Waits until all first members are founding, and returns this node's ID. Nil if the cluster exists already.
     private func awaitPlace(
-        of own: String, among first: [NodeIdentity.Member], _ authority: PublicKey
+        of own: String, among first: [NodeIdentity.Member], _ secret: FoundingSecret
     ) async throws(HoldfastError) -> UInt64? {
+        let authority = secret.authority.publicKey
         let node = first.first { $0.endpoint == own }?.node
         if node == nil { logger.notice("\(own) is not in --join, so this node can only join a cluster that runs.") }
         var told: [String] = []
@@ -119,6 +136,10 @@ extension FirstStart {
             for other in first.map(\.endpoint) where other != own {
                 switch Sight(await doorway.probe.look(at: other, patience: .seconds(5)).chain, authority: authority) {
                 case .founding: break
+                case .begun:
+                    let met = try await members(metBy: other, secret)
+                    if met == nil { missing.append(other) }
+                    if let node, met?.contains(node) == true { return nil }
                 case .established: return nil
                 case .unknown: missing.append(other)
                 case .foreign:

@@ -44,15 +44,24 @@ struct FirstStart: Sendable {
                 "\(directory) is empty. If it was a member's, mount its disk. A new node needs --join-token TOKEN: "
                     + "holdfast access token create --join --endpoint \(endpoints.joined(separator: ","))")
         }
-        var asking = NodeConfiguration(.client(endpoints: endpoints))
-        asking.tokens = [token]
-        asking.timeoutMilliseconds = configuration.timeoutMilliseconds
-        let client = try HoldfastNode(asking, logger: logger)
+        return try await asking(endpoints, with: token) { (cluster) throws(HoldfastError) in
+            try await join(cluster, at: endpoints, kept: note?.endpoint)
+        }
+    }
+
+    /// Runs `body` with a client of these nodes.
+    func asking<Value>(
+        _ endpoints: [String], with token: Token, _ body: (Store) async throws(HoldfastError) -> Value
+    ) async throws(HoldfastError) -> Value {
+        var settings = NodeConfiguration(.client(endpoints: endpoints))
+        settings.tokens = [token]
+        settings.timeoutMilliseconds = configuration.timeoutMilliseconds
+        let client = try HoldfastNode(settings, logger: logger)
         try await client.start()
         do throws(HoldfastError) {
-            let door = try await join(client.store, at: endpoints, kept: note?.endpoint)
+            let value = try await body(client.store)
             await client.stop()
-            return door
+            return value
         } catch {
             await client.stop()
             throw error

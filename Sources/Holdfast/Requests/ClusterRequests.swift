@@ -120,7 +120,9 @@ extension NodeParts {
             nextID: now.roster.nextID(beside: now.members), featureVersion: now.featureVersion,
             site: SiteWord(now.site, own: now.lineage), otherSite: now.site.peer?.site ?? .zero,
             siteRole: SiteStatus.Role(now.site.role), leader: now.leadership.leader, readiness: readiness.rawValue,
-            isSuspected: suspected.contains(identity.node), spares: spares.isEmpty ? nil : spares)
+            isSuspected: suspected.contains(identity.node), spares: spares.isEmpty ? nil : spares,
+            met: services.keyring.trust.isShared
+                ? everyone.filter { services.directory.pinnedIncarnation(of: $0) != nil } : nil)
     }
 }
 
@@ -179,6 +181,8 @@ struct MembershipReport: Codable, Sendable, Hashable {
     var isSuspected: Bool?
     /// The learners that are spares; nil if there are none.
     var spares: [UInt64]?
+    /// The members whose disks the answering node has seen. Nil once the cluster has left the secret's authority.
+    var met: [UInt64]?
 }
 
 extension MembershipReport {

@@ -100,3 +100,26 @@ def test_empty_nodes_join_a_recovered_cluster_that_never_met_its_third_member(wo
     eventually("all nodes voted", lambda: [
         each["role"] in ("leader", "follower") for each in site.status()["nodes"]] == [True] * 3)
     site.holds(site.state)
+
+
+def test_a_first_member_that_has_lost_its_disk_does_not_found_again(world):
+    """The third has never run. If the other two founded, they could elect a leader without the first one's writes."""
+    site = Site(world)
+    site.format(3)
+    first, second, third = site.nodes
+    for node in (first, second):
+        site.start(node)
+    site.status()
+    site.write("key")
+    second.kill()
+    try:
+        for node in (second, third):
+            node.remove()
+            node.start(world.program, arguments=["--listen", node.endpoint, "--secret-file", site.work / "secret",
+                                                 "--join", site.endpoints])
+        eventually("the second node chose", lambda: any(
+            text in second.log.read_text() for text in ("takes its place", "All first members are new")))
+        expect("All first members are new" not in second.log.read_text(), "the second node has founded again")
+    finally:
+        for node in site.nodes:
+            node.kill()
