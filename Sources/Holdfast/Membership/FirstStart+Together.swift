@@ -110,13 +110,16 @@ extension FirstStart {
         return old
     }
 
-    /// The first members whose disks another one has seen; nil if it does not answer.
+    /// The first members whose disks another one has seen, or that were removed. Nil if it does not say.
     private func members(metBy other: String, _ secret: FoundingSecret) async throws(HoldfastError) -> [UInt64]? {
         do throws(HoldfastError) {
-            return try await asking([other], with: secret.administratorToken) { (cluster) throws(HoldfastError) in
+            let report = try await asking([other], with: secret.administratorToken) {
+                (cluster) throws(HoldfastError) in
                 try await cluster.router.call(
                     ClusterRequests.members, Nothing(), .stale, deadline: .now() + .seconds(4))
-            }.met ?? []
+            }
+            // Without `met`, it has just left the secret's authority. The next look shows that.
+            return report.met.map { $0 + report.removed }
         } catch {
             guard Attempts.isWorthRepeating(error.code) else { throw error }
             return nil
