@@ -18,7 +18,8 @@ def add_spare(site):
     token = site("access", "token", "create", "--join").output.decode().strip()
     arguments = ["--spare", "--join", site.nodes[0].endpoint, "--join-token", token, "--listen", node.endpoint]
     node.start(site.program, arguments=arguments, environment=site.options["environment"])
-    eventually("the spare was ready", lambda: "ready node=" in node.log.read_text())
+    eventually("the spare was ready", lambda: "ready node=" in node.log.read_text() or node.ended)
+    expect(not node.ended, f"the spare has ended: {node.log.read_text()[-1000:]}")
     site.nodes.append(node)
     return node
 
