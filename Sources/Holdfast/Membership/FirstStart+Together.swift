@@ -135,14 +135,16 @@ extension FirstStart {
         if node == nil { logger.notice("\(own) is not in --join, so this node can only join a cluster that runs.") }
         var told: [String] = []
         while true {
-            var missing: [String] = []
-            for other in first.map(\.endpoint) where other != own {
+            var (missing, empty, known) = ([String](), [NodeIdentity.Member](), Set<UInt64>())
+            for member in first where member.endpoint != own {
+                let other = member.endpoint
                 switch Sight(await doorway.probe.look(at: other, patience: .seconds(5)).chain, authority: authority) {
-                case .founding: break
+                case .founding: empty.append(member)
                 case .begun:
                     let met = try await members(metBy: other, secret)
                     if met == nil { missing.append(other) }
-                    if let node, met?.contains(node) == true { return nil }
+                    known.formUnion(met ?? [])
+                    if let node, known.contains(node) { return nil }
                 case .established: return nil
                 case .unknown: missing.append(other)
                 case .foreign:
@@ -152,6 +154,8 @@ extension FirstStart {
                             + "--join-token TOKEN: holdfast access token create --join --endpoint \(other)")
                 }
             }
+            // A member that has lost its disk may have been the only one to meet an earlier disk of this node.
+            missing += empty.filter { known.contains($0.node) }.map(\.endpoint)
             if missing.isEmpty, let node { return node }
             if missing != told, !missing.isEmpty {
                 logger.notice(
