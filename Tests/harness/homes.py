@@ -33,7 +33,11 @@ def status(site):
 
 def stored(site):
     """Waits until nothing waits for the bucket, and returns the status."""
-    return eventually("the bucket had everything", lambda: (now := status(site))["waitingBytes"] == 0 and now)
+    try:
+        return eventually("the bucket had everything", lambda: (now := status(site))["waitingBytes"] == 0 and now)
+    except Broken as broken:
+        last = site.begin("bucket", "status", "--json").end(None).text
+        raise Broken(f"{broken}: {last}") from None
 
 
 def runs_out(site, *words, status, says):
