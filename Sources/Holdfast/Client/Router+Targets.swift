@@ -56,7 +56,11 @@ extension Router {
             else { return false }
             if let hint {
                 let name = "\(hint)"
-                if let known = state.targets.firstIndex(where: { $0.name == name }) {
+                // Behind a proxy, the others know this node by another address than it has here.
+                let own = error.details["leader"].flatMap { UInt64($0) }.flatMap { leader in
+                    state.targets.firstIndex { ($0 as? LocalTarget)?.node == leader }
+                }
+                if let known = own ?? state.targets.firstIndex(where: { $0.name == name }) {
                     state.leader = known
                 } else {
                     state.targets.append(makeTarget(hint, state.history))

@@ -5,10 +5,13 @@ internal import Transport
 /// The node in this process, asked without a socket.
 final class LocalTarget: RequestTarget {
     let name: String
+    /// The node's ID, by which its own router knows it in a hint.
+    let node: UInt64?
     private let inbox: Inbox
 
-    init(name: String, inbox: Inbox) {
+    init(name: String, node: UInt64? = nil, inbox: Inbox) {
         self.name = name
+        self.node = node
         self.inbox = inbox
     }
 

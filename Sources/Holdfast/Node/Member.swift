@@ -202,12 +202,10 @@ final class Member: Sendable {
             figures: figures, revision: stores.applier.state.revision)
 
         // Requests of this process, and the chunks.
-        router = Router([LocalTarget(name: "\(endpoint)", inbox: inbox)], learns: false, logger: logger) {
-            [state, identity, inbox] endpoint, _ in
-            // Behind a proxy, the others know this node by another address, and name that one when it leads.
-            if state.now.endpoints[identity.node] == endpoint { return LocalTarget(name: "\(endpoint)", inbox: inbox) }
+        let local = LocalTarget(name: "\(endpoint)", node: identity.node, inbox: inbox)
+        router = Router([local], learns: false, logger: logger) { endpoint, _ in
             // Any member may answer.
-            return RemoteNode(
+            RemoteNode(
                 endpoint, loops: loops, settings: settings, check: { _ in nil },
                 greeting: { introduction.greet(0, $0, $1) })
         }
