@@ -8,7 +8,7 @@ internal import Storage
 /// The one place from which a process gets its credentials. The settings choose it before anything is tried, so a
 /// failure never leads to another identity.
 indirect enum CredentialOrigin: Sendable {
-    /// What one reading gives. `source` names it in messages.
+    /// Credentials, their expiry time, and the name of their origin for error messages.
     typealias Issue = (credentials: S3Credentials, expiration: String?, source: String)
 
     case keys(S3Credentials)
@@ -161,7 +161,7 @@ indirect enum CredentialOrigin: Sendable {
         return try CredentialReader(source: token.name).token(Array(token.value.utf8))
     }
 
-    /// The JSON of `credential_process`. A container's has no `Version`, and says `Token` for `SessionToken`.
+    /// The JSON of `credential_process` or of a container. A container omits `Version`, and sends `Token`.
     private struct Document: Decodable {
         enum CodingKeys: String, CodingKey {
             case version = "Version"

@@ -76,7 +76,8 @@ struct Restoration: Sendable {
                 try NewLineage.begin(lineage, member: options.node, leaps: true, rows: rows, into: &batch)
                 let access = try AccessTable(at: ReadPoint(head.state), rows: rows)
                 if let id = secret.flatMap({ TokenID($0.administratorToken.id) }), access[id]?.state == .revoked {
-                    throw HoldfastError(.preconditionFailed, "The token of this secret was revoked. Use a new secret.")
+                    throw HoldfastError(
+                        .preconditionFailed, "This secret gives an admin token that was revoked. Use a new secret.")
                 }
                 NewLineage.keepTokens(of: access, into: &batch)
                 let published = try ModelReader.list(at: ReadPoint(head.state), rows: rows).map {

@@ -5,7 +5,7 @@ internal import Transport
 /// The node in this process, asked without a socket.
 final class LocalTarget: RequestTarget {
     let name: String
-    /// The node's ID, by which its own router knows it in a hint.
+    /// The node's ID. The router uses it to notice that a hint names this node as the leader.
     let node: UInt64?
     private let inbox: Inbox
 

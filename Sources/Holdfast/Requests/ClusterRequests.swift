@@ -181,7 +181,7 @@ struct MembershipReport: Codable, Sendable, Hashable {
     var isSuspected: Bool?
     /// The learners that are spares; nil if there are none.
     var spares: [UInt64]?
-    /// The members whose disks the answering node has seen. Nil once the cluster has left the secret's authority.
+    /// The members that this node has ever met. It is nil once the cluster has its own certificate authority.
     var met: [UInt64]?
 }
 
