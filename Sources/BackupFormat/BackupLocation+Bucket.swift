@@ -37,14 +37,19 @@ extension BackupLocation {
     }
 
     /// The store for a bucket. Without credentials of the location, it gets and renews those of this process.
-    package func store(in bucket: S3Address, threads: BackupThreads, isAwaited: Bool = false) -> S3Store {
+    ///
+    /// - Parameter warn: hears that a renewal has failed while the old credentials still work.
+    package func store(
+        in bucket: S3Address, threads: BackupThreads, isAwaited: Bool = false,
+        warn: @escaping @Sendable (String) -> Void
+    ) -> S3Store {
         let source: any S3CredentialSource =
             if let credentials {
                 S3Credentials(
                     accessKey: credentials.accessKey, secretKey: credentials.secretKey,
                     sessionToken: credentials.sessionToken)
             } else {
-                RenewedCredentials(for: bucket, threads: threads)
+                RenewedCredentials(for: bucket, threads: threads, warn: warn)
             }
         return S3Store(bucket, credentials: source, threads: threads.work.pool, isAwaited: isAwaited)
     }

@@ -20,10 +20,15 @@ package struct ChunkBucket: Sendable {
 
     /// The bucket at a location. This touches neither disk nor network.
     ///
-    /// - Parameter isAwaited: a client waits for the answers. Otherwise the bucket has the patience of a backup.
-    package init(_ location: BackupLocation, isAwaited: Bool = false) throws(HoldfastError) {
+    /// - Parameters:
+    ///   - isAwaited: a client waits for the answers. Otherwise the bucket has the patience of a backup.
+    ///   - warn: hears of a failed renewal of credentials. Short work needs none: it fails when they expire.
+    package init(
+        _ location: BackupLocation, isAwaited: Bool = false, warn: @escaping @Sendable (String) -> Void = { _ in }
+    ) throws(HoldfastError) {
         do throws(Refusal) {
-            let store = location.store(in: try Self.address(location.url), threads: .normal, isAwaited: isAwaited)
+            let address = try Self.address(location.url)
+            let store = location.store(in: address, threads: .normal, isAwaited: isAwaited, warn: warn)
             vault = Vault(store, key: try AgeKey(parsing: location.key ?? ""), threads: .normal)
         } catch {
             throw HoldfastError(error)

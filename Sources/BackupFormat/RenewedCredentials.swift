@@ -10,7 +10,8 @@ internal import Synchronization
 ///
 /// 1. Only the environment of this process names the origin. No request and no stored setting can.
 /// 2. They are read again when half of their time is over, and when the server refuses them.
-/// 3. While a reading takes long or fails, the last credentials serve until they expire.
+/// 3. While a reading takes long or fails, the last credentials serve until they expire. `warn` hears of the
+///    first such failure.
 /// 4. No error holds anything of what was read.
 final class RenewedCredentials: S3CredentialSource {
     /// How long credentials without a time are used, and the pause after a failed reading.
@@ -22,16 +23,20 @@ final class RenewedCredentials: S3CredentialSource {
         var credentials: S3Credentials
         var renewal: Int
         var end: Int
+        var hasWarned = false
     }
 
     private let bucket: S3Address
     private let threads: BackupThreads
+    private let warn: @Sendable (String) -> Void
     private let reading = ByteBudget(bytes: 1)
     private let isRenewing = Atomic(false)
     private let held = Mutex<Lease?>(nil)
     private let last = Mutex<(result: Result<Lease, Refusal>, readAt: NIODeadline)?>(nil)
 
-    init(for bucket: S3Address, threads: BackupThreads) { (self.bucket, self.threads) = (bucket, threads) }
+    init(for bucket: S3Address, threads: BackupThreads, warn: @escaping @Sendable (String) -> Void) {
+        (self.bucket, self.threads, self.warn) = (bucket, threads, warn)
+    }
 
     func credentials(insteadOf refused: S3Credentials?) async throws(Refusal) -> S3Credentials {
         guard let lease = lease(insteadOf: refused) else {
@@ -64,12 +69,19 @@ final class RenewedCredentials: S3CredentialSource {
             // Keeps (3).
             if var lease = lease(insteadOf: refused) {
                 lease.renewal = min(Self.now + Self.retryMilliseconds, lease.end)
+                if !exchange(&lease.hasWarned, with: true) { warn(warning(error, end: lease.end)) }
                 result = .success(lease)
             }
         }
         if case .success(let lease) = result { held.withLock { $0 = lease } }
         last.withLock { [result] in $0 = (result, .now()) }
         return result
+    }
+
+    private func warning(_ failure: Refusal, end: Int) -> String {
+        let expiry = end == .max ? "" : ", which expire at \(WallClock.text(UInt64(clamping: end)))"
+        return "This node cannot renew its credentials for the bucket \(bucket.bucket), "
+            + "so it uses the old ones\(expiry). \(failure.message)"
     }
 
     private static var now: Int { Int(WallClock.milliseconds) }

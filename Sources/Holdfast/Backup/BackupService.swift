@@ -228,9 +228,9 @@ final class BackupService: Sendable {
         if location == nil, settings.owner == timeline?.owner { location = try await secrets.fetch(settings.secrets) }
         guard var location else { return nil }
         location.url = settings.url
-        let repository = Repository(
-            try location.vault(threads: await .gentle { [node] in node.state.applied.revision }).0, id: settings.id)
-        return BackupKeeper(name: name, repository, settings, service: self)
+        let threads = await BackupThreads.gentle { [node] in node.state.applied.revision }
+        let (vault, _) = try location.vault(threads: threads) { [node] in node.log(.warning, $0, ["repository": name]) }
+        return BackupKeeper(name: name, Repository(vault, id: settings.id), settings, service: self)
     }
 
     /// Erases the secrets of repositories that were removed.

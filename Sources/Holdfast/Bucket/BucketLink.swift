@@ -1,4 +1,5 @@
 internal import ChunkReplication
+internal import Logging
 internal import NIOCore
 internal import ObjectStores
 internal import ReplicaCore
@@ -27,11 +28,12 @@ final class BucketLink: BucketPlane {
     let writes = TransferWindow(chunks: ChunkLimits.bucketWriteChunks)
     private let reads = TransferWindow(chunks: ChunkLimits.bucketReadChunks)
     private let secretsFile: SecretsFile
+    private let logger: Logger
     private let state = Mutex(State())
     /// Slow listings must not take the probes' connections.
     private let listings = ByteBudget(bytes: 8)
 
-    init(secretsFile: SecretsFile) { self.secretsFile = secretsFile }
+    init(secretsFile: SecretsFile, logger: Logger) { (self.secretsFile, self.logger) = (secretsFile, logger) }
 
     /// Why this node cannot read the bucket; nil if nothing is known against it.
     var trouble: String? { state.withLock { $0.trouble?.reason } }
@@ -78,8 +80,9 @@ final class BucketLink: BucketPlane {
         guard var location = try await secretsFile.all()[record.secrets.hex] else { return nil }
         // Nothing checks the address in the file.
         location.url = record.url
-        let bucket = try ChunkBucket(location)
-        await replace(with: (record.secrets, bucket, try ChunkBucket(location, isAwaited: true)))
+        let warn: @Sendable (String) -> Void = { [logger] in logger.warning("\($0)") }
+        let bucket = try ChunkBucket(location, warn: warn)
+        await replace(with: (record.secrets, bucket, try ChunkBucket(location, isAwaited: true, warn: warn)))
         return bucket
     }
 

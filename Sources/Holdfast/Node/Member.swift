@@ -213,7 +213,7 @@ final class Member: Sendable {
         let commands = MemberCommands(
             identity: identity, state: state, rows: stores.rows, replica: replica, router: router)
         let secretsFile = SecretsFile(path: stores.directory.layout.backupSecrets)
-        let link = BucketLink(secretsFile: secretsFile)
+        let link = BucketLink(secretsFile: secretsFile, logger: logger)
         chunks = NodeChunks(
             store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers, state: state),
             options: ChunkOptions(

@@ -217,6 +217,24 @@ def test_a_node_renews_its_role_in_the_middle_of_a_backup(world, place, issuer, 
     world.restores(place, site.state)
 
 
+def test_a_node_warns_of_a_failed_renewal_while_the_old_credentials_work(world, place, issuer):
+    """STS refuses half of all questions, so a node whose credentials have expired gets new ones in the end."""
+    issuer.seconds = 8
+    site = world.site(environment=web_identity(world, issuer))
+    site.adopt(place, "--every", "1h", "--archive-every", "1s")
+    site("bucket", "set", place.liar.url("models"), "--key", place.key)
+    site.back_up()
+    issuer.hook = lambda: world.random.choice([None, (403, "AccessDenied")])
+
+    def warnings():
+        site.write("key")
+        site("bucket", "check", status=None)
+        lines = [each for each in site.nodes[0].log.read_text().splitlines() if "cannot renew its credentials" in each]
+        return {"repository=main" in each for each in lines} == {True, False} and lines
+    for line in eventually("the node warned for the repository and for the bucket", warnings):
+        expect("which expire at" in line and "403 AccessDenied" in line, line)
+
+
 def test_the_bucket_renews_its_role_before_it_expires(world, place, issuer):
     issuer.seconds = 8
     site = world.site(environment=web_identity(world, issuer))

@@ -235,13 +235,17 @@ extension BackupLocation {
     }
 
     /// The store with its key. This touches neither disk nor network.
-    func vault(threads: BackupThreads) throws(HoldfastError) -> (Vault, StoreAddress) {
+    ///
+    /// - Parameter warn: hears of a failed renewal of credentials. Short work needs none: it fails when they expire.
+    func vault(
+        threads: BackupThreads, warn: @escaping @Sendable (String) -> Void = { _ in }
+    ) throws(HoldfastError) -> (Vault, StoreAddress) {
         do throws(Refusal) {
             let address = try StoreAddress(parsing: url)
             let store: any ObjectStore
             switch address {
             case .directory(let path): store = DirectoryStore(path: path, threads: threads.work.pool)
-            case .s3(let bucket): store = self.store(in: bucket, threads: threads)
+            case .s3(let bucket): store = self.store(in: bucket, threads: threads, warn: warn)
             }
             return (Vault(store, key: try key.map(AgeKey.init(parsing:)), threads: threads), address)
         } catch {
