@@ -1,7 +1,7 @@
 internal import NIOCore
 internal import ReplicaCore
 
-/// Requests about the bucket. Each site has its own, so its own leader answers.
+/// Requests about the bucket. Each site has its own. Any member answers `status`, and only the leader runs a job.
 enum BucketRequests {
     static let status = Request(
         "bucket.status", Nothing.self, answers: BucketAnswer.self, for: .cluster(.status), at: .leader,

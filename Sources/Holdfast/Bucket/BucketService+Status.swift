@@ -10,6 +10,9 @@ struct BucketReport: Codable, Sendable {
     var packs: Bool
     var isCopy: Bool?
     var broughtBack: [UInt64]?
+    /// Only the leader says these. Any member may be asked for the status, and a former leader's memory is out of date.
+    var hasOutdatedRecords: Bool?
+    var holdTrouble: String?
 }
 
 // What the cluster says about its bucket.
@@ -17,13 +20,16 @@ extension BucketService {
     /// What this node says of itself.
     var report: BucketReport {
         let (chunks, state) = (node.chunks, state.withLock { $0 })
-        return BucketReport(
+        var report = BucketReport(
             node: BucketStatus.Node(
                 id: node.commands.node, answers: true, cacheBytes: chunks.cache.bytes,
                 cacheBytesMax: cacheBytes.map { UInt64($0) }, reads: chunks.figures.cacheReads,
                 bucketReads: chunks.figures.bucketReads, trouble: obstacle ?? readTrouble),
             roomBytes: space.roomBytes, packs: chunks.keeper.form() == .packed, isCopy: state.isCopy,
             broughtBack: broughtBack)
+        if node.leads { report.hasOutdatedRecords = keeper.hasOutdatedRecords }
+        if case .failure(let error) = renewal { report.holdTrouble = error.message }
+        return report
     }
 
     /// Why this node cannot finish the present leaving.
@@ -54,7 +60,9 @@ extension BucketService {
         guard node.state.bucket != nil else { return nil }
         // A short command has not looked yet.
         if node.chunks.cache.bytes == nil, node.state.members.everyone.count == 1 { try await node.chunks.cache.look() }
-        let (reports, waiting) = (await reports(), try await waitingBytes())
+        let reports = await reports()
+        let said = Set(reports.values.compactMap(\.hasOutdatedRecords))
+        let waiting = try await waitingBytes(areRecordsCurrent: said == [false])
         guard let record = node.state.bucket else { return nil }
         let ledger = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await node.read { try record.ledger(in: $0) }
@@ -75,12 +83,12 @@ extension BucketService {
         status.holds = ledger.renewal.others.map {
             BucketStatus.Hold(id: BucketHold.label($0.id), isSilent: $0.isSilent(at: ledger.clock))
         }
-        if case .failure(let error) = renewal { status.holdTrouble = error.message }
+        status.holdTrouble = reports.values.compactMap(\.holdTrouble).first
         return status
     }
 
     /// The bytes of the chunks that the bucket lacks. After a limit, whole versions count without a look.
-    private func waitingBytes() async throws(HoldfastError) -> UInt64 {
+    private func waitingBytes(areRecordsCurrent: Bool) async throws(HoldfastError) -> UInt64 {
         let (keeper, open) = (node.chunks.keeper, node.state.uploads.all)
         let uploads = try await keeper.readers.run { () throws(HoldfastError) in
             try keeper.bucketRows { try $0.waitingUploads(open: open, in: $1) } ?? []
@@ -113,8 +121,8 @@ extension BucketService {
             versions += try await node.answering { () throws(ReplicaCore.Refusal) -> Int in
                 try await node.read { try record.awaitingRecords(in: $0).count }
             }
+            if !areRecordsCurrent { versions = max(versions, 1) }
         }
-        if self.keeper.hasOutdatedRecords { versions = max(versions, 1) }
         return max(sum, UInt64(versions) * Self.recordBytesMin)
     }
 

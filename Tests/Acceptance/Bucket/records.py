@@ -234,3 +234,20 @@ def test_a_backup_whose_manifest_is_unreadable_still_counts(world):
         file.chmod(0o600)
         file.write_bytes(file.read_bytes()[:-1])
     wake(site)("bucket", "purge", "--dry-run", says="which cannot be read")
+
+
+def test_every_member_gives_the_leaders_word_on_records(world):
+    """A follower must not hide a record that waits, and a former leader must not report one for ever."""
+    site = world.site(3, settings=QUICK)
+    home = Home(site)
+    home.store(site, "m@1")
+
+    def waiting():
+        return {site.json("bucket", "status", HOLDFAST_ENDPOINT=node.endpoint)["bucket"]["waitingBytes"] > 0
+                for node in site.nodes}
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
+    site("model", "delete", "m@1")
+    eventually("all members said that the record waits", lambda: waiting() == {True})
+    site("cluster", "transfer-leader", site.leader().number % 3 + 1)
+    home.liar.hook = None
+    eventually("no member said that it waits", lambda: waiting() == {False})
