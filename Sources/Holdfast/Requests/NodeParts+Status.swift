@@ -140,7 +140,8 @@ extension NodeParts {
         switch now.leadership.role {
         case .leader: .leader
         case .candidate, .preCandidate: .candidate
-        case .follower: now.members.learners.contains(node) ? .learner : .follower
+        // A node that joins is not in its own rows until it has caught up.
+        case .follower: now.members.learners.contains(node) || !now.members.contains(node) ? .learner : .follower
         }
     }
 }
