@@ -1,5 +1,6 @@
 internal import Certificates
 internal import NIOCore
+internal import ReplicaCore
 internal import Storage
 internal import Synchronization
 internal import Transport
@@ -18,6 +19,7 @@ final class Doorway: Sendable {
     private let settings: TransportSettings
     private let inbox: Inbox
     private let heard = Mutex<Claim?>(nil)
+    private let kin = Mutex<(authorities: Set<Digest>, callers: Set<String>)>(([], []))
 
     private static let loopback = "127.0.0.1"
     /// How many ports a joining node tries: one for each member that a cluster can have.
@@ -32,6 +34,9 @@ final class Doorway: Sendable {
 
     /// What a member of a known cluster has claimed before this node's member was made.
     var claim: Claim? { heard.withLock { $0 } }
+
+    /// The addresses of the members that have claimed this one, and whose cluster came from this node's secret.
+    var callers: Set<String> { kin.withLock { $0.callers } }
 
     /// Looks at other addresses before the member is made.
     var probe: AddressProbe { AddressProbe(loop: loops.request, settings: settings) }
@@ -90,6 +95,7 @@ final class Doorway: Sendable {
     /// - Parameter authority: shows other first members that this node has their secret.
     func showPlaceholder(signedBy authority: PrivateKey? = nil) throws(HoldfastError) {
         let key = PrivateKey()
+        if let authority { kin.withLock { $0.authorities = [authority.publicKey.fingerprint] } }
         do {
             let certificate = try Signer(authority: authority ?? key).certify(key.publicKey, as: .node(0))
             try settings.identity.replace(chain: [certificate.der], key: key.der)
@@ -138,8 +144,11 @@ final class Doorway: Sendable {
 
     private func admit(_ hello: Hello, _ remote: Origin) -> Admission {
         if let member = inbox.member { return member.admit(hello, remote) }
-        if let claim = Claim(hello), Claim.isProven(by: remote.chain, to: configuration.acquaintances) {
-            heard.withLock { $0 = claim }
+        if let claim = Claim(hello) {
+            if Claim.isProven(by: remote.chain, to: configuration.acquaintances) { heard.withLock { $0 = claim } }
+            if Claim.isProven(by: remote.chain, to: kin.withLock { $0.authorities }) {
+                kin.withLock { if $0.callers.count < Self.portsMax { $0.callers.insert(claim.caller) } }
+            }
         }
         return .refuse(.unavailable, "The node is starting. Try again in a moment.")
     }

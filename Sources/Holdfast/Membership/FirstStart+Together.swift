@@ -9,8 +9,8 @@ internal import Transport
 //
 // An empty disk does not say whether the cluster is new or the disk was lost. The certificates of the other nodes do,
 // because a cluster leaves the secret's authority when it has met all its first members. A node founds only when it has
-// seen all others, and none of them has met an earlier disk of it. So empty nodes never make a second cluster beside one
-// that may have writes.
+// seen all others, none of them has met an earlier disk of it, and no later member has dialled it. So empty nodes never
+// make a second cluster beside one that they can find.
 extension FirstStart {
     /// What the certificates of another node say about it.
     private enum Sight {
@@ -39,6 +39,8 @@ extension FirstStart {
             }
         }
     }
+
+    private static let cluster = "holdfast"
 
     /// The secret in `secretFile`; nil if there is no such setting, or the file was deleted.
     func readSecret() async throws(HoldfastError) -> FoundingSecret? {
@@ -70,11 +72,11 @@ extension FirstStart {
             defer { preparation.end() }
             // Only now may the others count on this node. A refused directory may hold a part of a restore.
             try doorway.showPlaceholder(signedBy: secret.authority)
-            if let node = try await awaitPlace(of: own, among: first, secret) {
+            if let node = try await awaitPlace(of: door.address, among: first, secret) {
                 try await onDisk {
                     var request = FormatRequest(
-                        node: node, cluster: "holdfast", token: secret.authority.publicKey.fingerprint.hex,
-                        members: first, nowMilliseconds: WallClock.milliseconds)
+                        node: node, cluster: Self.cluster, token: secret.clusterToken, members: first,
+                        nowMilliseconds: WallClock.milliseconds)
                     request.preparation = preparation
                     _ = try MemberStores.format(directory, request, shared: secret)
                 }
@@ -92,8 +94,10 @@ extension FirstStart {
 
     /// The member whose place a joining node takes: that of `replace`, or with `secretFile` the one at its address.
     /// A spare has a number of its own.
+    ///
+    /// - Parameter disk: that of an interrupted join.
     func predecessor(
-        at own: String, in report: MembershipReport, of cluster: Store
+        at own: String, disk: Incarnation?, in report: MembershipReport, of cluster: Store
     ) async throws(HoldfastError) -> UInt64? {
         if configuration.spare { return VoteWish.spare.replaces }
         guard configuration.replace == nil, configuration.secretFile != nil,
@@ -106,57 +110,79 @@ extension FirstStart {
                 "The disk of node \(old) is empty, and automation is paused. Mount the disk, or add --replace \(old), "
                     + "or type: holdfast automation resume")
         }
+        // A disk that was lost while it joined would keep the address for ever.
+        for lost in report.addresses where lost.endpoint == own && lost.node != old && lost.incarnation != disk {
+            guard configuration.joinToken == nil, report.members.learners.contains(lost.node) else { continue }
+            try await cluster.removeMember(lost.node)
+        }
         logger.warning("The disk of node \(old) is empty, so this node takes its place.")
         return old
     }
 
-    /// The first members whose disks another one has seen, or that were removed. Nil if it does not say.
-    private func members(metBy other: String, _ secret: FoundingSecret) async throws(HoldfastError) -> [UInt64]? {
+    /// What another first member knows of its cluster; nil if it does not answer.
+    private func report(of other: String, _ secret: FoundingSecret) async throws(HoldfastError) -> MembershipReport? {
         do throws(HoldfastError) {
-            let report = try await asking([other], with: secret.administratorToken) {
-                (cluster) throws(HoldfastError) in
+            return try await asking([other], with: secret.administratorToken) { (cluster) throws(HoldfastError) in
                 try await cluster.router.call(
                     ClusterRequests.members, Nothing(), .stale, deadline: .now() + .seconds(4))
             }
-            // Without `met`, it has just left the secret's authority. The next look shows that.
-            return report.met.map { $0 + report.removed }
         } catch {
             guard Attempts.isWorthRepeating(error.code) else { throw error }
             return nil
         }
     }
 
+    /// Looks at the other first members, and returns those that this node must wait for. Nil if it must join instead.
+    private func awaited(
+        by own: String, among first: [NodeIdentity.Member], _ secret: FoundingSecret
+    ) async throws(HoldfastError) -> [String]? {
+        let bootstrap = NodeIdentity.bootstrapID(cluster: Self.cluster, token: secret.clusterToken, members: first)
+        var (missing, empty, known) = ([String](), [NodeIdentity.Member](), Set<UInt64>())
+        for member in first where member.endpoint != own {
+            let other = member.endpoint
+            let chain = await doorway.probe.look(at: other, patience: .seconds(5)).chain
+            switch Sight(chain, authority: secret.authority.publicKey) {
+            case .founding: empty.append(member)
+            case .begun:
+                // Without `met`, it has just left the secret's authority. The next look shows that.
+                guard let report = try await report(of: other, secret), let met = report.met else {
+                    missing.append(other)
+                    continue
+                }
+                known.formUnion(met + report.removed)
+                // A cluster that began with another `join` has other first members, under the same IDs.
+                guard report.bootstrap == bootstrap,
+                    !first.contains(where: { $0.endpoint == own && known.contains($0.node) })
+                else { return nil }
+            case .established: return nil
+            case .unknown: missing.append(other)
+            case .foreign:
+                throw HoldfastError(
+                    .incompatible,
+                    "The cluster at \(other) was not made from this secret. Correct the secret, or add "
+                        + "--join-token TOKEN: holdfast access token create --join --endpoint \(other)")
+            }
+        }
+        guard doorway.callers.isSubset(of: first.map(\.endpoint)) else { return nil }
+        // A member that has lost its disk may have been the only one to meet an earlier disk of this node.
+        return missing + empty.filter { known.contains($0.node) }.map(\.endpoint)
+    }
+
     /// Waits until all first members are founding, and returns this node's ID. Nil if the cluster exists already.
     private func awaitPlace(
-        of own: String, among first: [NodeIdentity.Member], _ secret: FoundingSecret
+        of address: Endpoint, among first: [NodeIdentity.Member], _ secret: FoundingSecret
     ) async throws(HoldfastError) -> UInt64? {
-        let authority = secret.authority.publicKey
+        let own = "\(address)"
         let node = first.first { $0.endpoint == own }?.node
         if node == nil { logger.notice("\(own) is not in --join, so this node can only join a cluster that runs.") }
-        var told: [String] = []
-        while true {
-            var (missing, empty, known) = ([String](), [NodeIdentity.Member](), Set<UInt64>())
-            for member in first where member.endpoint != own {
-                let other = member.endpoint
-                switch Sight(await doorway.probe.look(at: other, patience: .seconds(5)).chain, authority: authority) {
-                case .founding: empty.append(member)
-                case .begun:
-                    let met = try await members(metBy: other, secret)
-                    if met == nil { missing.append(other) }
-                    known.formUnion(met ?? [])
-                    if let node, known.contains(node) { return nil }
-                case .established: return nil
-                case .unknown: missing.append(other)
-                case .foreign:
-                    throw HoldfastError(
-                        .incompatible,
-                        "The cluster at \(other) was not made from this secret. Correct the secret, or add "
-                            + "--join-token TOKEN: holdfast access token create --join --endpoint \(other)")
-                }
+        var (told, hasListened) = ([String](), false)
+        while let missing = try await awaited(by: own, among: first, secret) {
+            if missing.isEmpty, let node {
+                if exchange(&hasListened, with: true) { return node }
+                // Only now is it likely that later members find this address too.
+                try await Self.wait(await Claim.patience(at: address)) { !doorway.callers.isEmpty }
+                continue
             }
-            // A member that has lost its disk may have been the only one to meet an earlier disk of this node.
-            missing += empty.filter { known.contains($0.node) }.map(\.endpoint)
-            if missing.isEmpty, let node { return node }
             if missing != told, !missing.isEmpty {
                 logger.notice(
                     "The directory is empty. This node waits until these nodes run with the same secret.",
@@ -165,5 +191,11 @@ extension FirstStart {
             told = missing
             try await Self.wait(.milliseconds(500)) { false }
         }
+        return nil
     }
+}
+
+extension FoundingSecret {
+    /// Tells the clusters of different secrets apart.
+    fileprivate var clusterToken: String { authority.publicKey.fingerprint.hex }
 }

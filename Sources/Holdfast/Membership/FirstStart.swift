@@ -25,7 +25,7 @@ struct FirstStart: Sendable {
             try await onDisk({ Preparation.isDue(at: directory) })
         else { return nil }
         let note = try await onDisk { try Preparation.note(at: directory) }
-        let endpoints = configuration.join.isEmpty ? note?.join ?? [] : configuration.join
+        var endpoints = configuration.join.isEmpty ? note?.join ?? [] : configuration.join
         try doorway.showPlaceholder()
         guard !endpoints.isEmpty else {
             guard configuration.spare else { return try await found() }
@@ -37,6 +37,8 @@ struct FirstStart: Sendable {
             let mayFound = !configuration.spare && note?.join.isEmpty != false
             if mayFound, let door = try await foundTogether(secret) { return door }
             token = secret.administratorToken
+            // All nodes in `join` may be empty, while later members run.
+            endpoints += doorway.callers.union(note?.join ?? []).subtracting(endpoints).sorted()
         }
         guard let token else {
             throw HoldfastError(
@@ -44,8 +46,8 @@ struct FirstStart: Sendable {
                 "\(directory) is empty. If it was a member's, mount its disk. A new node needs --join-token TOKEN: "
                     + "holdfast access token create --join --endpoint \(endpoints.joined(separator: ","))")
         }
-        return try await asking(endpoints, with: token) { (cluster) throws(HoldfastError) in
-            try await join(cluster, at: endpoints, kept: note?.endpoint)
+        return try await asking(endpoints, with: token) { [endpoints] (cluster) throws(HoldfastError) in
+            try await join(cluster, at: endpoints, resuming: note)
         }
     }
 
@@ -94,7 +96,9 @@ struct FirstStart: Sendable {
         return door
     }
 
-    private func join(_ cluster: Store, at endpoints: [String], kept: String?) async throws(HoldfastError) -> Door {
+    private func join(
+        _ cluster: Store, at endpoints: [String], resuming note: Preparation.Note?
+    ) async throws(HoldfastError) -> Door {
         let report = try await members(of: cluster, at: endpoints)
         guard report.featureVersion <= configuration.featureVersionKnown else {
             throw HoldfastError(
@@ -108,7 +112,7 @@ struct FirstStart: Sendable {
             throw HoldfastError(.incompatible, "The node at \(endpoints[0]) names no members. Join at another node.")
         }
         let replaced = report.addresses.first { $0.node == configuration.replace }?.endpoint
-        let door = try await doorway.open(beside: member, kept: (kept ?? replaced).flatMap { Endpoint($0) })
+        let door = try await doorway.open(beside: member, kept: (note?.endpoint ?? replaced).flatMap { Endpoint($0) })
         do throws(HoldfastError) {
             guard await door.address.isLoopback == member.isLoopback else {
                 throw HoldfastError(
@@ -116,7 +120,7 @@ struct FirstStart: Sendable {
                     "This node would be at \(door.address) and another member is at \(member), but other machines can "
                         + "reach only one of them. Leave out --listen.")
             }
-            let old = try await predecessor(at: "\(door.address)", in: report, of: cluster)
+            let old = try await predecessor(at: "\(door.address)", disk: note?.incarnation, in: report, of: cluster)
             try await enter(cluster, at: endpoints, as: "\(door.address)", replacing: old)
             return door
         } catch {
