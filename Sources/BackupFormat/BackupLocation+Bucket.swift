@@ -16,17 +16,15 @@ extension BackupLocation {
             url.hasPrefix("s3:")
             && environment.first(CredentialOrigin.fileVariable, CredentialOrigin.commandVariable) == nil
         let (access, secret) = (environment.first("AWS_ACCESS_KEY_ID"), environment.first("AWS_SECRET_ACCESS_KEY"))
-        let other = environment.first(
-            CredentialOrigin.profileVariable, "AWS_DEFAULT_PROFILE", CredentialOrigin.tokenVariable,
-            CredentialServer.containerVariable)
         do throws(Refusal) {
             if takesKeys, let access, let secret {
                 credentials = Credentials(
                     accessKey: access.value, secretKey: secret.value,
                     sessionToken: environment.first("AWS_SESSION_TOKEN")?.value)
-            } else if takesKeys, let half = access ?? secret, let other {
+            } else if takesKeys, let half = access ?? secret {
                 throw Refusal(
-                    .invalidArgument, "Only \(half.name) is set. Set both keys, or unset it to use \(other.name).")
+                    .invalidArgument,
+                    "Only \(half.name) is set. Set both keys, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither.")
             } else if takesKeys, let profile = try AWSProfile(namedIn: environment) {
                 environment = profile.completing(environment)
             }
@@ -34,6 +32,15 @@ extension BackupLocation {
         } catch {
             throw HoldfastError(error)
         }
+    }
+
+    /// What a cluster says about its identity when this location takes the place of `old`.
+    package func findings(replacing old: BackupLocation?) -> [String] {
+        guard url.hasPrefix("s3:"), credentials == nil else { return [] }
+        let own = "Each node uses the credentials of its own environment, also at a second site."
+        return [
+            old?.credentials == nil ? own : "WARNING: The command had no keys, so the stored keys are removed. " + own
+        ]
     }
 
     /// The store for a bucket. Without credentials of the location, it gets and renews those of this process.

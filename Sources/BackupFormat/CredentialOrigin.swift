@@ -52,7 +52,8 @@ indirect enum CredentialOrigin: Sendable {
             .invalidArgument,
             "\(bucket) needs credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \(profileVariable), or use "
                 + "a cloud role. For SSO, set \(commandVariable) to 'aws configure export-credentials'. A node takes a "
-                + "profile, a role, that command or \(fileVariable) only from its own environment.")
+                + "profile, a role, that command or \(fileVariable) only from its own environment, and keys only from "
+                + "'backup init' or 'bucket set'.")
     }
 
     private init?(containerIn environment: S3Environment) throws(Refusal) {
@@ -107,6 +108,17 @@ indirect enum CredentialOrigin: Sendable {
 
     private static func parameters(_ role: String, session: String?) -> [String: String] {
         ["RoleArn": role, "RoleSessionName": session ?? "holdfast-\(WallClock.milliseconds)"]
+    }
+
+    /// Says whose credentials these are, as far as the settings show that. Keys may be rotated, so they do not count.
+    var identity: String {
+        switch self {
+        case .keys: "keys"
+        case .file: "a file"
+        case .command: "a command"
+        case .container: "the container's role"
+        case .webIdentity(let parameters, _), .role(let parameters, _): "the role \(parameters["RoleArn"] ?? "")"
+        }
     }
 
     // MARK: Reading

@@ -9,14 +9,19 @@ internal import Synchronization
 /// Credentials that this process gets by itself, from its `CredentialOrigin`.
 ///
 /// 1. Only the environment of this process names the origin. No request and no stored setting can.
-/// 2. They are read again when half of their time is over, and when the server refuses them.
+/// 2. They are read again when half of their time is over, and when the server refuses them. After a denied request,
+///    that happens in the background, and at most once in `retryMilliseconds`.
 /// 3. While a reading takes long or fails, the last credentials serve until they expire. `warn` hears of the
 ///    first such failure.
-/// 4. No error holds anything of what was read.
+/// 4. No error holds a secret.
+/// 5. A profile keeps its first identity while the process runs. One of its two files may be missing for a moment.
 final class RenewedCredentials: S3CredentialSource {
     /// How long credentials without a time are used, and the pause after a failed reading.
     private static let timelessMilliseconds = 900_000
     private static let retryMilliseconds = 10_000
+
+    /// The identity that has first given credentials, by the name of the profile.
+    private static let identities = Mutex<[String: String]>([:])
 
     /// Times are milliseconds since 1970.
     private struct Lease {
@@ -24,6 +29,8 @@ final class RenewedCredentials: S3CredentialSource {
         var renewal: Int
         var end: Int
         var hasWarned = false
+        /// When the origin was last asked.
+        var asked = RenewedCredentials.now
     }
 
     private let bucket: S3Address
@@ -52,6 +59,13 @@ final class RenewedCredentials: S3CredentialSource {
         return lease.credentials
     }
 
+    func doubt(_ credentials: S3Credentials) {
+        held.withLock { held in
+            guard let lease = held, lease.credentials == credentials else { return }
+            held?.renewal = min(lease.renewal, lease.asked + Self.retryMilliseconds)
+        }
+    }
+
     private func renew(insteadOf refused: S3Credentials?) async -> Result<Lease, Refusal> {
         let asked = NIODeadline.now()
         guard (try? await reading.take(1)) != nil else { return .failure(.cancelled) }
@@ -68,7 +82,7 @@ final class RenewedCredentials: S3CredentialSource {
             result = .failure(error)
             // Keeps (3).
             if var lease = lease(insteadOf: refused) {
-                lease.renewal = min(Self.now + Self.retryMilliseconds, lease.end)
+                (lease.asked, lease.renewal) = (Self.now, min(Self.now + Self.retryMilliseconds, lease.end))
                 if !exchange(&lease.hasWarned, with: true) { warn(warning(error, end: lease.end)) }
                 result = .success(lease)
             }
@@ -96,7 +110,16 @@ final class RenewedCredentials: S3CredentialSource {
         let (origin, environment) = try await threads.reading { [bucket] () throws(Refusal) in
             try CredentialOrigin.chosen(for: bucket, in: .process)  // Keeps (1).
         }
+        let profile = environment.first(CredentialOrigin.profileVariable, "AWS_DEFAULT_PROFILE")?.value
+        // Keeps (5).
+        if let profile, let first = Self.identities.withLock({ $0[profile] }), first != origin.identity {
+            throw Refusal(
+                .permissionDenied,
+                "The AWS profile '\(profile)' has changed from \(first) to \(origin.identity). Repair its files, or "
+                    + "restart Holdfast to accept the change.")
+        }
         let (credentials, expiration, source) = try await origin.issue(for: bucket, in: environment, on: threads)
+        if let profile { Self.identities.withLock { $0[profile] = origin.identity } }
         let now = Self.now
         guard let expiration else {
             return Lease(credentials: credentials, renewal: now + Self.timelessMilliseconds, end: .max)

@@ -6,6 +6,9 @@ package protocol S3CredentialSource: Sendable {
     ///
     /// - Parameter refused: those that the server has just refused. A source that can, gets others.
     func credentials(insteadOf refused: S3Credentials?) async throws(Refusal) -> S3Credentials
+
+    /// The server has denied a request. These credentials may be sound, or their session may have been revoked.
+    func doubt(_ credentials: S3Credentials)
 }
 
 /// What proves to an S3 server who asks. Printing it shows none of its parts.
@@ -33,4 +36,5 @@ package struct S3Credentials: Codable, Sendable, Hashable, CustomStringConvertib
 
 extension S3Credentials: S3CredentialSource {
     package func credentials(insteadOf refused: S3Credentials?) -> S3Credentials { self }
+    package func doubt(_ credentials: S3Credentials) {}
 }

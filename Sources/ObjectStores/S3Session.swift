@@ -88,6 +88,7 @@ final class S3Session: Sendable {
                     news.withLock { $0.unansweredSince = nil }
                     return answer
                 }
+                if status == 403 { source.doubt(credentials) }
                 if code == "RequestTimeTooSkewed" { adoptTime(of: answer) }
                 let region = answer.head.headers.first(name: "x-amz-bucket-region")
                 trouble = S3Trouble(status: status, code: code, region: region, at: address)

@@ -17,9 +17,10 @@ extension BackupService {
         let name = try choose(asked, for: location.url)
         let old = settings[name]
         var warnings = try compareWithBucket(address, isKnown: old?.url == location.url)
-        if wish.isKeyNew, let old, old.url == location.url, let known = try await secrets.all()[old.secrets.hex] {
-            location.key = known.key
-        }
+        let stored = try await secrets.all()
+        let known = old.flatMap { stored[$0.secrets.hex] }
+        if wish.isKeyNew, old?.url == location.url, let known { location.key = known.key }
+        warnings += location.findings(replacing: known)
         let isKeyUnknown = wish.isKeyNew && location.key == wish.location.key
         let opened = try await location.withVaults { (vault, other, _) throws(HoldfastError) in
             // A proxy or a second name gives the bucket of the models another address.

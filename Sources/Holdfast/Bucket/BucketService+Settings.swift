@@ -68,6 +68,8 @@ extension BucketService {
         if let former, old?.url == location.url {
             findings += backups.warnings(leaving: former, for: location.url) + [Self.repeatedMove]
         }
+        let stored = try await backups.secrets.all()
+        findings += location.findings(replacing: old.flatMap { stored[$0.secrets.hex] })
         if old?.isLeaving == true { findings.append("The cluster has stopped leaving the bucket.") }
         var now: BucketStatus?
         try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in

@@ -235,6 +235,23 @@ def test_a_node_warns_of_a_failed_renewal_while_the_old_credentials_work(world, 
         expect("which expire at" in line and "403 AccessDenied" in line, line)
 
 
+def test_a_node_keeps_the_role_of_its_profile_while_the_config_file_is_empty(world, place, issuer):
+    """Without that file, the profile means the keys of the user who assumes the role."""
+    issuer.seconds, config = 8, world.work / ".aws/config"
+    (world.work / ".aws/credentials").write_text(f"[prod]\n{KEYS}aws_session_token = user\n")
+    config.write_text(text := f"[profile prod]\nrole_arn = {ROLE}\nsource_profile = prod\n")
+    site = world.site(environment={"HOME": str(world.work), "AWS_PROFILE": "prod", "AWS_ENDPOINT_URL_STS": issuer.url})
+    site("bucket", "set", place.liar.url("models"), "--key", place.key)
+    config.write_text("")
+
+    def identities(): return {each.token.split("-")[0] for each in place.liar.requests}
+    eventually("the old credentials had expired", lambda: identities() != {"sts"}
+               or "has changed from the role" in site("bucket", "check", status=None).text)
+    config.write_text(text)
+    eventually("the node had its role again", lambda: site("bucket", "check", status=None).status == 0)
+    same(identities(), {"sts"}, "the identities are")
+
+
 def test_the_bucket_renews_its_role_before_it_expires(world, place, issuer):
     issuer.seconds = 8
     site = world.site(environment=web_identity(world, issuer))
@@ -243,6 +260,27 @@ def test_the_bucket_renews_its_role_before_it_expires(world, place, issuer):
     site.publish("m@1")
     until("the node renewed unasked", lambda: site("bucket", "check") and len(issuer.asked) > asked, 60)
     expect(all(each.token.startswith("sts-") for each in place.liar.requests), "a request had no role")
+
+
+def test_a_node_replaces_a_revoked_session(world, place, issuer):
+    """AWS answers such a session with AccessDenied, and it would last for an hour."""
+    site = world.site(environment=web_identity(world, issuer))
+    site.adopt(place)
+    revoked = len(issuer.asked)
+    place.liar.hook = lambda request: "denied" if int(request.token.split("-")[1]) <= revoked else None
+    eventually("the node had a new session", lambda: site("backup", "list", status=None).status == 0)
+
+
+def test_a_cluster_says_when_it_changes_from_keys_to_its_role(world, place, issuer):
+    """Half a pair of keys is a mistake, and changes nothing."""
+    site, keys = world.site(environment=web_identity(world, issuer)), place.liar.environment
+    for words in (("backup", "init", place.url, "--paused"), ("bucket", "set", place.liar.url("models"))):
+        words, asked = (*words, "--key", place.key), len(issuer.asked)
+        expect("own environment" not in site(*words, **keys).text, "with keys, it has spoken of a role")
+        site(*words, AWS_ACCESS_KEY_ID="half", status=64, says="Set both keys")
+        same(len(issuer.asked), asked, "the number of questions to STS is")
+        site(*words, says="the stored keys are removed")
+        expect("stored keys" not in site(*words, says="its own environment").text, "it has removed the keys twice")
 
 
 def test_a_refusal_during_an_outage_of_sts_does_not_discard_the_credentials(world, place, issuer):
