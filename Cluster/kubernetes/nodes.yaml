@@ -39,6 +39,7 @@ spec:
       nodeSelector:
         # The processor that you built the image for.
         kubernetes.io/arch: amd64
+      serviceAccountName: holdfast
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60

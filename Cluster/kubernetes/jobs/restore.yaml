@@ -1,5 +1,6 @@
 # The Job of `admin restore`, which lays this file over the pod of the nodes, and adds a new volume for pod 0.
-# So the Job has the nodes' image, user and service account, and with that account their cloud role.
+# So the Job has the nodes' image, user, variables and service account, and with these their cloud role.
+# `admin` also appends the secret holdfast-restore to `envFrom`, for AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -30,9 +31,6 @@ spec:
             - name: REPOSITORY
               valueFrom:
                 secretKeyRef: {name: holdfast-restore, key: repository}
-          envFrom:
-            # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, unless the pod has a cloud role.
-            - secretRef: {name: holdfast-restore}
       volumes:
         - name: secret
           secret: {secretName: holdfast-restore, optional: false}

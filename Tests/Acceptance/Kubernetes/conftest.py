@@ -74,11 +74,14 @@ class Operator:
         (folder / "weights.bin").write_bytes(self.world.random.randbytes(1 << 20))
         self("holdfast model push team/llama@1 /tmp/model; holdfast cluster status --wait complete")
 
-    def finds_it_stored(self):
-        """Three pods vote, and each has what `store` has written."""
+    def finds_voters(self, count):
         def voters(): return re.findall('"role" *: *"(?:leader|follower)"', self("holdfast cluster status --json"))
-        self.until("three nodes voted", lambda: len(voters()) == 3)
-        for number in range(3):
+        self.until(f"{count} nodes voted", lambda: len(voters()) == count)
+
+    def finds_it_stored(self, count=3):
+        """So many pods vote, and each has what `store` has written."""
+        self.finds_voters(count)
+        for number in range(count):
             command = f"kubectl exec holdfast-{number} -- holdfast"
             same(self(f"{command} key get colour").strip(), "blue", "the key is")
             self(f"{command} model pull team/llama@1 /tmp/pulled-{next(self.world.numbers)}")

@@ -28,7 +28,7 @@ def test_any_volume_can_be_the_survivor(operator, survivor):
     operator.wait_for_ready(0)
     operator.until("the empty pod ran", lambda: f"holdfast-{lost}" in dict(operator.machines.running.copy().values()))
     operator(STOP)
-    operator(f"{ADMIN} recover 3", "yes\n", status=1, says="must be pod 0, 1 or 2")
+    operator(f"{ADMIN} recover 3", "yes\n", status=1, says="has no volume")
     operator(f"{ADMIN} recover {lost}", "yes\n", status=1, says="cannot be recovered")
     operator(f"{ADMIN} recover {stale}", "no\n", status=1, says="Its log ends at term")
     operator(operator.page("Recover a lost quorum").replace("recover 2", f"recover {survivor}"), "yes\n")
@@ -37,6 +37,21 @@ def test_any_volume_can_be_the_survivor(operator, survivor):
     operator.has_kept(before[f"data-holdfast-{stale}"])
     operator.finds_it_stored()
     operator(recover, "yes\n", status=1, says="Stop the nodes first")
+
+
+def test_a_later_pod_of_five_can_be_the_survivor(operator):
+    """The three pods of HOLDFAST_JOIN lose their volumes. They found nothing, before the recovery or after it."""
+    operator.edit("nodes.yaml", "replicas: 3", "replicas: 5")
+    operator(operator.page("Kubernetes"))
+    operator.finds_voters(5)
+    operator.store()
+    operator("kubectl delete --wait=false {pvc/data-,pod/}holdfast-{0,1,2}")
+    operator.until("the empty pods had given up", lambda: 3 == sum(
+        pod.main.poll() == 69 for _, pod in operator.machines.running.copy().values()))
+    operator(operator.page("Recover a lost quorum").replace("recover 2", "recover 3"), "yes\n")
+    operator.finds_it_stored(5)
+    operator(operator.page("Update"))
+    operator.finds_it_stored(5)
 
 
 def install_with_a_backup(operator, excluded=None):
@@ -67,6 +82,8 @@ def test_a_restore_into_an_empty_namespace_forms_a_cluster(operator):
 
 def test_a_restore_that_fails_or_is_interrupted_starts_no_node(operator):
     """It keeps the old volumes, and the next run goes on with the same Job."""
+    operator.edit("nodes.yaml", "          ports:\n",
+                  "          envFrom: [secretRef: {name: own, optional: true}]\n          ports:\n")
     variables, plane = install_with_a_backup(operator), operator.plane
     before, secret = operator.claims(), plane.all("secrets")["holdfast"]["data"]
     page = operator.page("Restore a backup")
@@ -86,6 +103,8 @@ def test_a_restore_that_fails_or_is_interrupted_starts_no_node(operator):
         name for name, each in jobs().items()
         if "restore" in each["spec"]["template"]["spec"]["containers"][0]["command"]])
     os.killpg(script.pid, signal.SIGKILL)
+    same([each["secretRef"]["name"] for each in jobs()[job]["spec"]["template"]["spec"]["containers"][0]["envFrom"]],
+         ["own", "holdfast-restore"], "the Job takes variables from")
     operator(f"{ADMIN} restore", "yes\n", status=1, says="kubectl delete configmap holdfast-admin")
     operator("kubectl delete configmap holdfast-admin")
     operator(f"{ADMIN} recover 1", "yes\n", status=1, says="Another Job exists")
@@ -112,11 +131,7 @@ def test_mistakes_and_a_second_operator_stop_no_second_voter(operator):
     same(len(machines.deleted), 1, "the number of deleted pods is")
 
     machines.deleted.clear()
-    machines.silent.add("holdfast-2")
-    operator.plane.request("PATCH", "pods/holdfast-2/status",
-                           {"status": {"phase": "Pending", "conditions": [{"type": "Ready", "status": "False"}]}})
-    wrapper = machines.folder / "kubectl"
-    wrapper.write_text(wrapper.read_text().replace("exec) pod=$2;", "exec) pod=$2; [ $pod != holdfast-2 ] || exit 1;"))
+    machines.cut_kubelet("holdfast-2", "Pending", False)
     machines.pod("holdfast-1").main.kill()
     operator.wait_for_ready(1)
     operator.name_image("mistyped")

@@ -15,7 +15,7 @@ KUBECTL = """#!/bin/sh
 # Without a kubelet, the API server cannot do `exec` and `logs`.
 case $1:$3 in --context=*:exec | --context=*:logs) shift 2 ;; esac
 case $1 in
-exec) pod=$2; shift 3; exec sh {folder}/"$pod".exec "$@" ;;
+exec) pod=$2; shift 3; [ ! -e {folder}/"$pod".cut ] || exit 1; exec sh {folder}/"$pod".exec "$@" ;;
 logs) exec cat {folder}/"${{2#job/}}".log ;;
 *) exec {real} "$@" ;;
 esac
@@ -139,9 +139,18 @@ class Machines:
         was_ready = any(each["type"] == "Ready" and each["status"] == "True"
                         for each in pod["status"].get("conditions", []))
         if (phase, is_ready) != (pod["status"]["phase"], was_ready):
-            now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-            self.plane.request("PATCH", f"pods/{name}/status", {"status": {
-                "phase": phase, "conditions": [{"type": "Ready", "status": str(is_ready), "lastTransitionTime": now}]}})
+            self.set_status(name, phase, is_ready)
+
+    def set_status(self, name, phase, is_ready):
+        now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        self.plane.request("PATCH", f"pods/{name}/status", {"status": {
+            "phase": phase, "conditions": [{"type": "Ready", "status": str(is_ready), "lastTransitionTime": now}]}})
+
+    def cut_kubelet(self, name, phase, is_ready):
+        """The pod keeps this status, and `kubectl exec` fails for it. Its node goes on running."""
+        self.silent.add(name)
+        (self.folder / f"{name}.cut").touch()
+        self.set_status(name, phase, is_ready)
 
     def pod(self, name): return next(pod for each, pod in list(self.running.values()) if each == name)
 

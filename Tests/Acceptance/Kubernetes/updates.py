@@ -79,6 +79,19 @@ def test_an_update_does_not_trust_a_late_report(operator):
     same(machines.deleted, [], "the update has deleted")
 
 
+def test_an_update_does_not_trust_a_pending_phase_while_kubelets_are_silent(operator):
+    """Node 0 is down, and node 2 runs in a pod that seems pending. Then the other kubelets fall silent too."""
+    machines = operator.machines
+    operator(operator.page("Kubernetes"))
+    operator.break_node(0)
+    operator.name_image("next")
+    for name, phase, is_ready in ((2, "Pending", False), (1, "Running", True), (0, "Running", False),
+                                  (1, "Running", False)):
+        machines.cut_kubelet(f"holdfast-{name}", phase, is_ready)
+        operator(operator.page("Update"), status=1, says="The time is over", WAIT_SECONDS="3")
+        same(machines.deleted, [], f"without the kubelet of pod {name}, the update has deleted")
+
+
 def test_a_pod_gets_a_new_volume_only_beside_a_quorum(operator):
     operator(operator.page("Kubernetes"))
     operator.store()

@@ -64,6 +64,9 @@ def test_the_manifests_are_valid_and_fit_together(world):
         for container in spec.get("initContainers", []) + spec["containers"]:
             same(set(container["resources"]["requests"]), {"cpu", "memory", "ephemeral-storage"}, "a server asks for")
     (stateful,), (budget,) = of_kind("StatefulSet", nodes), of_kind("PodDisruptionBudget", nodes)
+    (account,), (server,) = of_kind("ServiceAccount", nodes), of_kind("Deployment", serving)
+    same([each["spec"]["template"]["spec"].get("serviceAccountName") for each in (stateful, server)],
+         [account["metadata"]["name"], None], "the accounts of the nodes and the server are")
     for group, workload in (nodes, stateful), (serving, *of_kind("Deployment", serving)):
         template = workload["spec"]["template"]
         labels = template["metadata"]["labels"]

@@ -200,7 +200,8 @@ class Pod:
 
         def expanded(text): return re.sub(r"\$\((\w+)\)", lambda found: values.get(found[1], found[0]), text)
         for each in spec.get("envFrom", []):
-            values |= self.secrets[each["secretRef"]["name"]]
+            if each["secretRef"]["name"] in self.secrets or not each["secretRef"].get("optional"):
+                values |= self.secrets[each["secretRef"]["name"]]
         for each in spec.get("env", []):
             source = each.get("valueFrom", {})
             if field := source.get("fieldRef"):
