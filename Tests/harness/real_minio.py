@@ -134,7 +134,8 @@ class Relay(Liar):
 
     1. Before each request, MinIO gets the test's changes of `objects`, `keeps_versions` and `secret_key`.
     2. `objects` gets each change that MinIO confirms. `close` checks that MinIO lists the same objects.
-    3. The liar still answers for injected faults and archived objects. It also refuses a wrong signature first.
+    3. The liar still answers for injected faults, archived objects, and session tokens, which MinIO has not issued.
+       It also refuses a wrong signature first.
     """
 
     def __init__(self) -> None:
@@ -149,7 +150,7 @@ class Relay(Liar):
     def carry_out(self, request: Request, fault: str | None, query: dict[str, str]) -> Any:
         lists_archived = request.method == "LIST" and any(key.startswith(request.prefix) for key in set(self.archived))
         reads_archived = request.method == "GET" and request.name in self.archived - self.thawed
-        if fault in LIES or lists_archived or reads_archived or self.stopped.is_set():
+        if fault in LIES or lists_archived or reads_archived or request.token or self.stopped.is_set():
             return super().carry_out(request, fault, query)
         try:
             self.mirror()
