@@ -53,6 +53,10 @@ package enum TransportLimits {
     static let consensusHandshakesMax = 128
     /// Certificates in one chain: 64 for each of two sites.
     static let certificatesMax = 128
+    /// The bytes of the certificates that a dialler shows. BoringSSL at the other end copies them into two session
+    /// tickets, which swift-nio-ssl cannot turn off, and fails if these and the welcome exceed 64 KiB. This holds
+    /// about 55 certificates, so a node leaves out at most its oldest few authorities.
+    static let diallerChainBytesMax = 28 << 10
     /// What a connection may send before its handshake begins, in bytes: a preamble and one TLS record.
     static let openingBytesMax = 17 << 10
     /// What it may send before it is let in, in bytes: the longest chain, and a hello or an HTTP request.

@@ -157,11 +157,11 @@ struct Loops: Sendable {
 }
 
 extension TLSIdentity {
-    /// Takes a new key with a chain of two certificates, and returns the chain.
+    /// Takes a new key with a chain of so many certificates, and returns the chain.
     @discardableResult
-    func renew() throws -> [[UInt8]] {
+    func renew(count: Int = 2) throws -> [[UInt8]] {
         let (key, authority) = (PrivateKey(), PrivateKey())
-        let chain = try [key, authority].map {
+        let chain = try ([key] + repeatElement(authority, count: count - 1)).map {
             try Signer(authority: authority).certify($0.publicKey, as: .node(7)).der
         }
         try replace(chain: chain, key: key.der)

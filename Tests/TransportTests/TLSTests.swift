@@ -53,6 +53,23 @@ import Testing
         }
     }
 
+    @Test(arguments: [50, 70, 100, TransportLimits.certificatesMax])
+    func `a node with a long chain can dial and be dialled`(_ count: Int) async throws {
+        try await Loops.run { loops in
+            let origins = Board<[Origin]>([])
+            let listener = try await loops.listen { _, origin in
+                origins.change { $0.append(origin) }
+                return Self.welcome
+            }
+            let chain = try loops.settings.identity.renew(count: count)
+            let connection = try await loops.dial(listener.endpoint, .request, Board(Heard()))
+            let shown = try #require(origins.value.first).chain
+            #expect(connection.peerChain == chain)
+            #expect(shown.count >= 50 && chain.starts(with: shown))
+            await listener.close()
+        }
+    }
+
     @Test("CVE-2025-51471: a dialler that does not believe the chain sends no hello") func untrusted() async throws {
         try await Loops.run { loops in
             let listener = try await loops.listen { _, _ in

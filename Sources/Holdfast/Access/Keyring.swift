@@ -159,7 +159,8 @@ final class Keyring: Sendable {
             validity: Int64(now / 1_000) - Self.leadSeconds...Int64(end / 1_000))
         // HTTPS clients stop at a certificate that has signed itself, so such a one must come last.
         let all = chain.dropLast() + content.otherSite + chain.suffix(1)
-        try work.tls?.replace(chain: Array(all), key: key.der)
+        // Only clients need the other site's signatures.
+        try work.tls?.replace(chain: Array(all), dialled: chain, key: key.der)
         work.shown = content
         work.fresh = now..<now + UInt64.random(in: lifetime / 2...lifetime * 2 / 3)
         facts.withLock { ($0.endMilliseconds, $0.hosts) = (end, content.hosts) }

@@ -20,12 +20,21 @@ package final class TLSIdentity: Sendable {
 
     /// Shows `chain` on all later connections; open ones stay open. Everything is DER, and the first certificate belongs
     /// to `key`. May be called from any thread.
-    package func replace(chain: [[UInt8]], key: [UInt8]) throws(TransportError) {
+    ///
+    /// - Parameter dialled: what this process shows instead when it dials. In either case, a dialler shows only as many
+    ///   certificates as fit into `TransportLimits.diallerChainBytesMax`.
+    package func replace(chain: [[UInt8]], dialled: [[UInt8]]? = nil, key: [UInt8]) throws(TransportError) {
+        var bytes = 0
+        let fitting = (dialled ?? chain).prefix {
+            bytes += $0.count
+            return bytes <= TransportLimits.diallerChainBytesMax
+        }
         do {
             var configuration = Self.configuration
-            configuration.certificateChain = try chain.map { .certificate(try .init(bytes: $0, format: .der)) }
+            configuration.certificateChain = try fitting.map { .certificate(try .init(bytes: $0, format: .der)) }
             configuration.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: key, format: .der))
             let dialling = try NIOSSLContext(configuration: configuration)
+            configuration.certificateChain = try chain.map { .certificate(try .init(bytes: $0, format: .der)) }
             configuration.certificateVerification = .optionalVerification
             configuration.applicationProtocols.append("http/1.1")
             let listening = try NIOSSLContext(configuration: configuration)
