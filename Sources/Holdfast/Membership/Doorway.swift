@@ -92,12 +92,14 @@ final class Doorway: Sendable {
 
     /// Shows a certificate of node 0 that nobody trusts. A node without keys needs it to hear claims.
     ///
-    /// - Parameter authority: shows other first members that this node has their secret.
-    func showPlaceholder(signedBy authority: PrivateKey? = nil) throws(HoldfastError) {
+    /// - Parameters:
+    ///   - authority: shows other first members that this node has their secret.
+    ///   - hosts: names for the certificate.
+    func showPlaceholder(signedBy authority: PrivateKey? = nil, hosts: [String] = []) throws(HoldfastError) {
         let key = PrivateKey()
         if let authority { kin.withLock { $0.authorities = [authority.publicKey.fingerprint] } }
         do {
-            let certificate = try Signer(authority: authority ?? key).certify(key.publicKey, as: .node(0))
+            let certificate = try Signer(authority: authority ?? key).certify(key.publicKey, as: .node(0), hosts: hosts)
             try settings.identity.replace(chain: [certificate.der], key: key.der)
         } catch {
             throw HoldfastError(.unavailable, "\(error)")

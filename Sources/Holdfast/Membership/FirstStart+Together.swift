@@ -14,7 +14,7 @@ internal import Transport
 extension FirstStart {
     /// What the certificates of another node say about it.
     private enum Sight {
-        /// It has the same secret, and waits too.
+        /// It has the same secret and the same `join`, and waits too.
         case founding
         /// It is formatted, and its cluster still lacks a first member.
         case begun
@@ -22,16 +22,17 @@ extension FirstStart {
         case established
         /// Its cluster did not come from this secret.
         case foreign
-        /// It does not answer, or starts without this secret.
+        /// It does not answer, or starts with another secret or another `join`.
         case unknown
 
-        init(_ certificates: [[UInt8]]?, authority: PublicKey) {
+        init(_ certificates: [[UInt8]]?, authority: PublicKey, bootstrap: Digest) {
             guard let chain = certificates.flatMap({ CertificateChain($0) }), let node = chain.node else {
                 self = .unknown
                 return
             }
             if node == 0 {
-                self = chain.first.isSigned(by: authority) ? .founding : .unknown
+                let hasSameJoin = chain.first.der.firstRange(of: bootstrap.hostName.utf8) != nil
+                self = hasSameJoin && chain.first.isSigned(by: authority) ? .founding : .unknown
             } else if chain.path(to: authority.fingerprint) == nil {
                 self = .foreign
             } else {
@@ -40,7 +41,9 @@ extension FirstStart {
         }
     }
 
-    private static let cluster = "holdfast"
+    /// So many disks in a row may be lost while they join, before a person must act. Each removal makes a new authority,
+    /// so a restart loop would otherwise end all tokens.
+    private static let lostJoinsMax = 5
 
     /// The secret in `secretFile`; nil if there is no such setting, or the file was deleted.
     func readSecret() async throws(HoldfastError) -> FoundingSecret? {
@@ -71,11 +74,11 @@ extension FirstStart {
             let preparation = try await onDisk { try Preparation(at: directory, endpoint: own, join: []) }
             defer { preparation.end() }
             // Only now may the others count on this node. A refused directory may hold a part of a restore.
-            try doorway.showPlaceholder(signedBy: secret.authority)
+            try doorway.showPlaceholder(signedBy: secret.authority, hosts: [secret.bootstrap(of: first).hostName])
             if let node = try await awaitPlace(of: door.address, among: first, secret) {
                 try await onDisk {
                     var request = FormatRequest(
-                        node: node, cluster: Self.cluster, token: secret.clusterToken, members: first,
+                        node: node, cluster: FoundingSecret.cluster, token: secret.clusterToken, members: first,
                         nowMilliseconds: WallClock.milliseconds)
                     request.preparation = preparation
                     _ = try MemberStores.format(directory, request, shared: secret)
@@ -89,6 +92,11 @@ extension FirstStart {
             throw error
         }
         await door.listener.close()
+        let later = doorway.callers.subtracting(configuration.join).sorted()
+        // The later members may be stopped for a recovery when this node starts again. It must not found then either.
+        if !later.isEmpty {
+            try await onDisk { try Preparation(at: directory, endpoint: own, join: configuration.join + later).end() }
+        }
         return nil
     }
 
@@ -111,9 +119,10 @@ extension FirstStart {
                     + "or type: holdfast automation resume")
         }
         // A disk that was lost while it joined would keep the address for ever.
+        let lostJoins = report.removed.count { $0 > report.members.voters.max() ?? 0 }
+        let mayRemove = configuration.joinToken == nil && lostJoins < Self.lostJoinsMax
         for lost in report.addresses where lost.endpoint == own && lost.node != old && lost.incarnation != disk {
-            guard configuration.joinToken == nil, report.members.learners.contains(lost.node) else { continue }
-            try await cluster.removeMember(lost.node)
+            if mayRemove, report.members.learners.contains(lost.node) { try await cluster.removeMember(lost.node) }
         }
         logger.warning("The disk of node \(old) is empty, so this node takes its place.")
         return old
@@ -136,12 +145,12 @@ extension FirstStart {
     private func awaited(
         by own: String, among first: [NodeIdentity.Member], _ secret: FoundingSecret
     ) async throws(HoldfastError) -> [String]? {
-        let bootstrap = NodeIdentity.bootstrapID(cluster: Self.cluster, token: secret.clusterToken, members: first)
+        let bootstrap = secret.bootstrap(of: first)
         var (missing, empty, known) = ([String](), [NodeIdentity.Member](), Set<UInt64>())
         for member in first where member.endpoint != own {
             let other = member.endpoint
             let chain = await doorway.probe.look(at: other, patience: .seconds(5)).chain
-            switch Sight(chain, authority: secret.authority.publicKey) {
+            switch Sight(chain, authority: secret.authority.publicKey, bootstrap: bootstrap) {
             case .founding: empty.append(member)
             case .begun:
                 // Without `met`, it has just left the secret's authority. The next look shows that.
@@ -185,7 +194,7 @@ extension FirstStart {
             }
             if missing != told, !missing.isEmpty {
                 logger.notice(
-                    "The directory is empty. This node waits until these nodes run with the same secret.",
+                    "The directory is empty. This node waits until these nodes run with the same secret and --join.",
                     metadata: ["nodes": "\(missing.joined(separator: ","))"])
             }
             told = missing
@@ -196,6 +205,18 @@ extension FirstStart {
 }
 
 extension FoundingSecret {
+    fileprivate static let cluster = "holdfast"
+
     /// Tells the clusters of different secrets apart.
     fileprivate var clusterToken: String { authority.publicKey.fingerprint.hex }
+
+    /// The bootstrap ID of the cluster that these first members would found.
+    fileprivate func bootstrap(of first: [NodeIdentity.Member]) -> Digest {
+        NodeIdentity.bootstrapID(cluster: Self.cluster, token: clusterToken, members: first)
+    }
+}
+
+extension Digest {
+    /// A bootstrap ID in the form in which a waiting node's certificate can carry it.
+    fileprivate var hostName: String { "h\(hex.prefix(32)).invalid" }
 }
