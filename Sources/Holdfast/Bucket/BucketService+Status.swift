@@ -27,7 +27,9 @@ extension BucketService {
                 bucketReads: chunks.figures.bucketReads, trouble: obstacle ?? readTrouble),
             roomBytes: space.roomBytes, packs: chunks.keeper.form() == .packed, isCopy: state.isCopy,
             broughtBack: broughtBack)
-        if node.leads { report.hasOutdatedRecords = keeper.hasOutdatedRecords }
+        // A new leader that cannot list the records does not know what the last one has left undone.
+        let isUnknown = state.recordingFailure != nil && state.recordedTerm != node.ledTerm
+        if node.leads { report.hasOutdatedRecords = keeper.hasOutdatedRecords || isUnknown }
         if case .failure(let error) = renewal { report.holdTrouble = error.message }
         return report
     }

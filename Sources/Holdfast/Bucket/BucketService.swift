@@ -34,6 +34,8 @@ final class BucketService: Sendable {
         var sweepFailure: String?
         /// Why it cannot update the records.
         var recordingFailure: String?
+        /// The last term in which this node has compared all records with the rows.
+        var recordedTerm: UInt64?
         var listing: Listing?
     }
 
@@ -295,7 +297,12 @@ extension BucketService: BucketServices {
         }
     }
 
-    func noteRecording(_ failure: ReplicaCore.Refusal?) { state.withLock { $0.recordingFailure = failure?.message } }
+    func noteRecording(_ failure: ReplicaCore.Refusal?) {
+        state.withLock { [term = node.ledTerm] state in
+            state.recordingFailure = failure?.message
+            if failure == nil { state.recordedTerm = term }
+        }
+    }
 
     func noteSweep(_ failure: ReplicaCore.Refusal?) { state.withLock { $0.sweepFailure = failure?.message } }
 }
