@@ -250,11 +250,7 @@ private final class Answered: Sendable {
                 swept.withLock { $0 += chunks }
             }
         }
-        let end = ContinuousClock.now + .seconds(30)
-        var round = 0
-        // As many as it takes until the sweeper came in between, which a busy machine may put off.
-        while round < rounds || (swept.withLock { $0 } == 0 && ContinuousClock.now < end) {
-            defer { round += 1 }
+        for round in 0..<rounds {
             var again = material
             again.upload = UploadID(seed, UInt64(round))
             try await cluster.begin(again)
@@ -271,6 +267,10 @@ private final class Answered: Sendable {
             #expect(receipt == .receipt(whole), "seed \(seed) round \(round)")
             #expect(try cluster.count(again, at: 1) == 8, "seed \(seed) round \(round)")
             try await cluster.propose(.uploadAbort(again.upload))
+            // On a busy machine, the sweeper may never meet the short moments in which the chunks have no name.
+            if round % 10 == 0 {
+                try await eventually("the sweeper has begun to unlink") { try cluster.count(again, at: 1) < 8 }
+            }
             for _ in 0..<Int.random(in: 0...50, using: &random) { await Task.yield() }
         }
         sweeps.cancel()
