@@ -146,7 +146,7 @@ class Gauges:
         """Prints the medians, and returns the gauges that still grow."""
         growing, title = [], f"median of each third; judged from {JUDGED_FROM_MINUTES} min"
         print(f"\n{title:44}{'first':>9}{'middle':>9}{'last':>9}{'limit':>9}")
-        for (owner, kind), values in self.samples.items():
+        for (owner, kind), values in list(self.samples.items()):
             count = len(values)
             thirds = [statistics.median(values[each * count // 3:(each + 1) * count // 3] or [0]) for each in range(3)]
             name, limit = f"{owner}: {kind}", (2 if kind == "log, MB" else 1.1) * thirds[1] + self.SLACK[kind]
@@ -488,7 +488,7 @@ def test_an_hour_of_faults_loses_nothing_and_levels_off(world, monkeypatch):
             soak.is_over.set()
             print("\n".join(f"{count:7} × {what}" + f", {soak.in_faults[what]} during faults" * (what in WORK)
                             for what, count in sorted(soak.counts.items())))
-    growing = soak.gauges.report()
+            growing = soak.gauges.report()
     soak.let_work()
     wanted = [faults[0].__name__ for faults in soak.plan()] + ["failed request to the bucket"]
     missing = [each for each in wanted if not soak.counts[each]]

@@ -33,7 +33,10 @@ class Files:
         for folder in "proc", "dev", "etc", "usr/local/bin":
             (self.root / folder).mkdir(parents=True)
         shutil.copy(world.program, self.root / "usr/local/bin/holdfast")
-        for file in re.findall(r"(/\S+) \(0x", call("ldd", world.program)):
+        files = re.findall(r"(/\S+) \(0x", call("ldd", world.program))
+        # glibc loads it when a thread ends. A release does not link it, and every distribution has it.
+        (libc,) = (file for file in files if file.endswith("/libc.so.6"))
+        for file in (*files, libc.replace("libc.so.6", "libgcc_s.so.1")):
             (self.root / file[1:]).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(file, self.root / file[1:])
         (self.root / "etc/hosts").touch()
