@@ -27,11 +27,15 @@ extension BucketService {
                 bucketReads: chunks.figures.bucketReads, trouble: obstacle ?? readTrouble),
             roomBytes: space.roomBytes, packs: chunks.keeper.form() == .packed, isCopy: state.isCopy,
             broughtBack: broughtBack)
-        // A new leader that cannot list the records does not know what the last one has left undone.
-        let isUnknown = state.recordingFailure != nil && state.recordedTerm != node.ledTerm
-        if node.leads { report.hasOutdatedRecords = keeper.hasOutdatedRecords || isUnknown }
+        if node.leads { report.hasOutdatedRecords = keeper.hasOutdatedRecords || areRecordsUnknown }
         if case .failure(let error) = renewal { report.holdTrouble = error.message }
         return report
+    }
+
+    /// Until a new leader has listed the records, it does not know what the last one has left undone.
+    private var areRecordsUnknown: Bool {
+        guard let term = node.ledTerm, let record = node.state.bucket else { return false }
+        return record.takesChunks && record.objects > 0 && state.withLock { $0.recordedTerm } != term
     }
 
     /// Why this node cannot finish the present leaving.
@@ -61,7 +65,13 @@ extension BucketService {
         try await node.replica.barrier(deadline: .now() + .seconds(10))
         guard node.state.bucket != nil else { return nil }
         // A short command has not looked yet.
-        if node.chunks.cache.bytes == nil, node.state.members.everyone.count == 1 { try await node.chunks.cache.look() }
+        if node.state.members.everyone.count == 1 {
+            if node.chunks.cache.bytes == nil { try await node.chunks.cache.look() }
+            let end = NIODeadline.now() + .seconds(2)
+            while areRecordsUnknown, state.withLock({ $0.recordingFailure }) == nil, .now() < end,
+                await node.sleeps(.milliseconds(10))
+            {}
+        }
         let reports = await reports()
         let said = Set(reports.values.compactMap(\.hasOutdatedRecords))
         let waiting = try await waitingBytes(areRecordsCurrent: said == [false])

@@ -248,10 +248,12 @@ def test_every_member_gives_the_leaders_word_on_records(world):
     home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
     site("model", "delete", "m@1")
     eventually("all members said that the record waits", lambda: waiting() == {True})
-    home.liar.hook = lambda request: "denied" if "versions/" in request.prefix + request.name else None
+    may_list = threading.Event()
+    world.closing.callback(may_list.set)
+    denies = home.liar.hook
+    home.liar.hook = lambda request: may_list.wait() and None if "versions/" in request.prefix else denies(request)
     site("cluster", "transfer-leader", site.leader().number % 3 + 1)
-    eventually("the new leader could not list the records", lambda: "records" in (
-        site.condition("bucket-unavailable") or ""))
-    same(waiting(), {True}, "that a record may wait is")
+    same(waiting(), {True}, "while the new leader's listing hangs, that a record may wait is")
     home.liar.hook = None
+    may_list.set()
     eventually("no member said that it waits", lambda: waiting() == {False})
