@@ -73,6 +73,7 @@ spec:
               value: 0.0.0.0:7001
             - name: HOLDFAST_ADVERTISE
               value: $(POD).$(DOMAIN):7001
+            # Name every pod. If all of these are empty, they start a new cluster.
             - name: HOLDFAST_JOIN
               value: holdfast-0.$(DOMAIN),holdfast-1.$(DOMAIN),holdfast-2.$(DOMAIN)
             - name: HOLDFAST_SECRET_FILE

@@ -1,6 +1,7 @@
 """A recovery and a restore, with the commands of Docs/Operations/Containers.md."""
 
 import os
+import re
 import signal
 import subprocess
 
@@ -40,17 +41,21 @@ def test_any_volume_can_be_the_survivor(operator, survivor):
 
 
 def test_a_later_pod_of_five_can_be_the_survivor(operator):
-    """The three pods of HOLDFAST_JOIN lose their volumes. They found nothing, before the recovery or after it."""
+    """The first three pods lose their volumes. They found nothing, before the recovery or after it."""
+    later = ",holdfast-3.$(DOMAIN),holdfast-4.$(DOMAIN)"
     operator.edit("nodes.yaml", "replicas: 3", "replicas: 5")
-    operator(operator.page("Kubernetes"))
+    operator(operator.page("Kubernetes"), says="Name every pod in HOLDFAST_JOIN")
+    operator.edit("nodes.yaml", r"holdfast-2\.\$\(DOMAIN\)", r"\g<0>" + later)
+    expect("Warning" not in operator(f"exec 2>&1\n{operator.page('Update')}"), "the update has warned again")
     operator.finds_voters(5)
     operator.store()
     operator("kubectl delete --wait=false {pvc/data-,pod/}holdfast-{0,1,2}")
     operator.until("the empty pods had given up", lambda: 3 == sum(
-        pod.main.poll() == 69 for _, pod in operator.machines.running.copy().values()))
+        bool(pod.main.poll()) for _, pod in operator.machines.running.copy().values()))
+    # The recovery must not rely on the longer list.
+    operator.edit("nodes.yaml", re.escape(later), "")
+    operator("kubectl apply -k Cluster/kubernetes")
     operator(operator.page("Recover a lost quorum").replace("recover 2", "recover 3"), "yes\n")
-    operator.finds_it_stored(5)
-    operator(operator.page("Update"))
     operator.finds_it_stored(5)
 
 

@@ -158,5 +158,7 @@ def test_a_volume_with_writes_that_the_others_lack_is_not_replaced(operator):
     scale(3)
     operator.until("the status named the writes",
                    lambda: "cluster orphans" in operator("holdfast cluster status || true"))
-    operator(f"{ADMIN} replace 2", "yes\n", status=1, says="writes that the others lack")
+    # During an election, the script refuses for another reason.
+    operator.until("the script named the writes", lambda: "writes that the others lack" in operator(
+        f"{ADMIN} replace 2 2>&1", "yes\n", status=1))
     same(operator.claims(), before, "the claims are")
