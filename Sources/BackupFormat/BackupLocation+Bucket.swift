@@ -34,18 +34,17 @@ extension BackupLocation {
         }
     }
 
-    /// What a cluster says about its identity when this location takes the place of `old`.
+    /// Tells the operator that the nodes will use their own credentials, and warns if `old` had keys.
     package func findings(replacing old: BackupLocation?) -> [String] {
         guard url.hasPrefix("s3:"), credentials == nil else { return [] }
-        let own = "Each node uses the credentials of its own environment, also at a second site."
-        return [
-            old?.credentials == nil ? own : "WARNING: The command had no keys, so the stored keys are removed. " + own
-        ]
+        let own = "Each node takes its credentials from its own environment. So do the nodes of a second site."
+        let removal = "WARNING: This command has given the cluster no AWS keys, so the stored keys are removed. "
+        return [old?.credentials == nil ? own : removal + own]
     }
 
     /// The store for a bucket. Without credentials of the location, it gets and renews those of this process.
     ///
-    /// - Parameter warn: hears that a renewal has failed while the old credentials still work.
+    /// - Parameter warn: gets a message if a renewal fails while the old credentials still work.
     package func store(
         in bucket: S3Address, threads: BackupThreads, isAwaited: Bool = false,
         warn: @escaping @Sendable (String) -> Void

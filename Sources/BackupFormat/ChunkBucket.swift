@@ -22,7 +22,7 @@ package struct ChunkBucket: Sendable {
     ///
     /// - Parameters:
     ///   - isAwaited: a client waits for the answers. Otherwise the bucket has the patience of a backup.
-    ///   - warn: hears of a failed renewal of credentials. Short work needs none: it fails when they expire.
+    ///   - warn: gets a message if a renewal fails. Without it, the error shows when the credentials expire.
     package init(
         _ location: BackupLocation, isAwaited: Bool = false, warn: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(HoldfastError) {

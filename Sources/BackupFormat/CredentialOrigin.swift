@@ -8,7 +8,7 @@ internal import Storage
 /// The one place from which a process gets its credentials. The settings choose it before anything is tried, so a
 /// failure never leads to another identity.
 indirect enum CredentialOrigin: Sendable {
-    /// Credentials, their expiry time, and the name of their origin for error messages.
+    /// The result of one reading. `source` names the origin in error messages.
     typealias Issue = (credentials: S3Credentials, expiration: String?, source: String)
 
     case keys(S3Credentials)

@@ -9,10 +9,9 @@ internal import Synchronization
 /// Credentials that this process gets by itself, from its `CredentialOrigin`.
 ///
 /// 1. Only the environment of this process names the origin. No request and no stored setting can.
-/// 2. They are read again when half of their time is over, and when the server refuses them. After a denied request,
-///    that happens in the background, and at most once in `retryMilliseconds`.
-/// 3. While a reading takes long or fails, the last credentials serve until they expire. `warn` hears of the
-///    first such failure.
+/// 2. The process renews the credentials after half of their lifetime, and when the server refuses them. A denied
+///    request starts a renewal in the background, at most once in `retryMilliseconds`.
+/// 3. While a reading takes long or fails, the last credentials serve until they expire. The first failure calls `warn`.
 /// 4. No error holds a secret.
 /// 5. A profile keeps its first identity while the process runs. One of its two files may be missing for a moment.
 final class RenewedCredentials: S3CredentialSource {
@@ -20,7 +19,7 @@ final class RenewedCredentials: S3CredentialSource {
     private static let timelessMilliseconds = 900_000
     private static let retryMilliseconds = 10_000
 
-    /// The identity that has first given credentials, by the name of the profile.
+    /// The identity that each profile had when it first gave credentials.
     private static let identities = Mutex<[String: String]>([:])
 
     /// Times are milliseconds since 1970.
@@ -93,9 +92,9 @@ final class RenewedCredentials: S3CredentialSource {
     }
 
     private func warning(_ failure: Refusal, end: Int) -> String {
-        let expiry = end == .max ? "" : ", which expire at \(WallClock.text(UInt64(clamping: end)))"
-        return "This node cannot renew its credentials for the bucket \(bucket.bucket), "
-            + "so it uses the old ones\(expiry). \(failure.message)"
+        let expiry = end == .max ? "" : " They expire at \(WallClock.text(UInt64(clamping: end)))."
+        return "This node cannot renew its credentials for the bucket \(bucket.bucket). \(failure.message) "
+            + "The node goes on with the old credentials.\(expiry)"
     }
 
     private static var now: Int { Int(WallClock.milliseconds) }

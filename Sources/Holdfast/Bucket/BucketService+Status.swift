@@ -10,7 +10,7 @@ struct BucketReport: Codable, Sendable {
     var packs: Bool
     var isCopy: Bool?
     var broughtBack: [UInt64]?
-    /// Only the leader says these. Any member may be asked for the status, and a former leader's memory is out of date.
+    /// Only the present leader sets the next two fields. A follower does not know them, even if it has led before.
     var hasOutdatedRecords: Bool?
     var holdTrouble: String?
 }

@@ -35,7 +35,7 @@ final class Doorway: Sendable {
     /// What a member of a known cluster has claimed before this node's member was made.
     var claim: Claim? { heard.withLock { $0 } }
 
-    /// The addresses of the members that have claimed this one, and whose cluster came from this node's secret.
+    /// The addresses of the members that have dialled this node. Only clusters from this node's secret count.
     var callers: Set<String> { kin.withLock { $0.callers } }
 
     /// Looks at other addresses before the member is made.
@@ -93,7 +93,7 @@ final class Doorway: Sendable {
     /// Shows a certificate of node 0 that nobody trusts. A node without keys needs it to hear claims.
     ///
     /// - Parameters:
-    ///   - authority: shows other first members that this node has their secret.
+    ///   - authority: signs the certificate. The signature proves that this node has the first members' secret.
     ///   - hosts: names for the certificate.
     func showPlaceholder(signedBy authority: PrivateKey? = nil, hosts: [String] = []) throws(HoldfastError) {
         let key = PrivateKey()

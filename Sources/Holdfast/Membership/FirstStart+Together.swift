@@ -22,7 +22,7 @@ extension FirstStart {
         case established
         /// Its cluster did not come from this secret.
         case foreign
-        /// It does not answer, or starts with another secret or another `join`.
+        /// The node does not answer, or its secret or its `join` differs from ours.
         case unknown
 
         init(_ certificates: [[UInt8]]?, authority: PublicKey, bootstrap: Digest) {
@@ -41,8 +41,8 @@ extension FirstStart {
         }
     }
 
-    /// So many disks in a row may be lost while they join, before a person must act. Each removal makes a new authority,
-    /// so a restart loop would otherwise end all tokens.
+    /// How many unfinished joins in a row a node removes by itself. Each removal makes a new authority. Without this
+    /// limit, a restart loop would make all tokens invalid.
     private static let lostJoinsMax = 5
 
     /// The secret in `secretFile`; nil if there is no such setting, or the file was deleted.
@@ -103,7 +103,7 @@ extension FirstStart {
     /// The member whose place a joining node takes: that of `replace`, or with `secretFile` the one at its address.
     /// A spare has a number of its own.
     ///
-    /// - Parameter disk: that of an interrupted join.
+    /// - Parameter disk: the ID of this disk, if it has tried to join before.
     func predecessor(
         at own: String, disk: Incarnation?, in report: MembershipReport, of cluster: Store
     ) async throws(HoldfastError) -> UInt64? {
@@ -159,7 +159,7 @@ extension FirstStart {
                     continue
                 }
                 known.formUnion(met + report.removed)
-                // A cluster that began with another `join` has other first members, under the same IDs.
+                // IDs come from the places in `join`. If that cluster had another list, its IDs mean other nodes.
                 guard report.bootstrap == bootstrap,
                     !first.contains(where: { $0.endpoint == own && known.contains($0.node) })
                 else { return nil }
@@ -168,8 +168,9 @@ extension FirstStart {
             case .foreign:
                 throw HoldfastError(
                     .incompatible,
-                    "The cluster at \(other) was not made from this secret. Correct the secret, or add "
-                        + "--join-token TOKEN: holdfast access token create --join --endpoint \(other)")
+                    "The cluster at \(other) was not made from this secret, or has removed too many nodes since. "
+                        + "Correct the secret, or start this node with --join-token TOKEN. To make a token, type: "
+                        + "holdfast access token create --join --endpoint \(other)")
             }
         }
         guard doorway.callers.isSubset(of: first.map(\.endpoint)) else { return nil }
@@ -210,13 +211,13 @@ extension FoundingSecret {
     /// Tells the clusters of different secrets apart.
     fileprivate var clusterToken: String { authority.publicKey.fingerprint.hex }
 
-    /// The bootstrap ID of the cluster that these first members would found.
+    /// Returns the bootstrap ID that a new cluster gets from this secret and these first members.
     fileprivate func bootstrap(of first: [NodeIdentity.Member]) -> Digest {
         NodeIdentity.bootstrapID(cluster: Self.cluster, token: clusterToken, members: first)
     }
 }
 
 extension Digest {
-    /// A bootstrap ID in the form in which a waiting node's certificate can carry it.
+    /// The bootstrap ID as a host name, so that a certificate can carry it.
     fileprivate var hostName: String { "h\(hex.prefix(32)).invalid" }
 }

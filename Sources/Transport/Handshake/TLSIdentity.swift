@@ -21,8 +21,8 @@ package final class TLSIdentity: Sendable {
     /// Shows `chain` on all later connections; open ones stay open. Everything is DER, and the first certificate belongs
     /// to `key`. May be called from any thread.
     ///
-    /// - Parameter dialled: what this process shows instead when it dials. In either case, a dialler shows only as many
-    ///   certificates as fit into `TransportLimits.diallerChainBytesMax`.
+    /// - Parameter dialled: the chain for connections that this process dials; by default `chain`. The process cuts
+    ///   that chain at `TransportLimits.diallerChainBytesMax`.
     package func replace(chain: [[UInt8]], dialled: [[UInt8]]? = nil, key: [UInt8]) throws(TransportError) {
         var bytes = 0
         let fitting = (dialled ?? chain).prefix {

@@ -232,7 +232,7 @@ def test_a_node_warns_of_a_failed_renewal_while_the_old_credentials_work(world, 
         lines = [each for each in site.nodes[0].log.read_text().splitlines() if "cannot renew its credentials" in each]
         return {"repository=main" in each for each in lines} == {True, False} and lines
     for line in eventually("the node warned for the repository and for the bucket", warnings):
-        expect("which expire at" in line and "403 AccessDenied" in line, line)
+        expect("They expire at" in line and "403 AccessDenied" in line, line)
 
 
 def test_a_node_keeps_the_role_of_its_profile_while_the_config_file_is_empty(world, place, issuer):

@@ -236,7 +236,7 @@ extension BackupLocation {
 
     /// The store with its key. This touches neither disk nor network.
     ///
-    /// - Parameter warn: hears of a failed renewal of credentials. Short work needs none: it fails when they expire.
+    /// - Parameter warn: gets a message if a renewal fails. Without it, the error shows when the credentials expire.
     func vault(
         threads: BackupThreads, warn: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(HoldfastError) -> (Vault, StoreAddress) {
