@@ -49,6 +49,8 @@ void chf_keep_freed_memory(int block_bytes, int total_bytes) {
 
 void chf_share_heaps(void) { (void)mallopt(M_ARENA_MAX, 1); }
 
+void chf_release_freed_memory(void) { (void)malloc_trim(0); }
+
 void chf_name_thread(const char *name) {
     char kept[16];
     snprintf(kept, sizeof kept, "%s", name);

@@ -79,6 +79,8 @@ int chf_set_direct(int descriptor, int is_on);
 void chf_keep_freed_memory(int block_bytes, int total_bytes);
 // Tells malloc to give later threads no heaps of their own. It affects the whole process.
 void chf_share_heaps(void);
+// Gives the free pages inside all heaps of malloc back to the kernel.
+void chf_release_freed_memory(void);
 // Names the calling thread for `top -H` and `perf` (15 characters are kept).
 void chf_name_thread(const char *name);
 // copy_file_range(2): bytes copied, or -1 with errno set.

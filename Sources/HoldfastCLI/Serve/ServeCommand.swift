@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import CHoldfast
 internal import Foundation
 internal import Holdfast
 internal import Logging
@@ -164,6 +165,8 @@ struct ServeCommand: AsyncParsableCommand {
             configuration.addGateway(logger: logger)
             let node = try HoldfastNode(configuration, logger: logger)
             let daemon = Daemon(node: node, configuration: configuration, invites: !global.json, logger: logger)
+            let releasing = Task.detached { await Self.keepReleasingMemory() }
+            defer { releasing.cancel() }
             try await Interrupt.cancelling(within: Self.shutdownLimit) { try await daemon.run() }
         } catch let error as HoldfastError where error.code != .invalidArgument {
             // A daemon that cannot go on has failed, whatever the reason is for a client.
@@ -173,6 +176,12 @@ struct ServeCommand: AsyncParsableCommand {
                 HoldfastError(.unavailable, "The node stopped: \(error). The log above says more."),
                 status: ExitStatus.failed)
         }
+    }
+
+    /// malloc keeps what a thread has freed in that thread's heap. Work moves between threads, so each heap would grow
+    /// to the largest need of any work, and never shrink.
+    private static func keepReleasingMemory() async {
+        while (try? await Task.sleep(for: .seconds(10))) != nil { chf_release_freed_memory() }
     }
 
     /// All sources in their order.
