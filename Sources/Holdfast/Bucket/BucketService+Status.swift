@@ -10,8 +10,9 @@ struct BucketReport: Codable, Sendable {
     var packs: Bool
     var isCopy: Bool?
     var broughtBack: [UInt64]?
-    /// Only the present leader sets the next two fields. A follower does not know them, even if it has led before.
+    /// Only the present leader sets the next three fields. A follower does not know them, even if it has led before.
     var hasOutdatedRecords: Bool?
+    var recordedRevision: UInt64?
     var holdTrouble: String?
 }
 
@@ -27,15 +28,29 @@ extension BucketService {
                 bucketReads: chunks.figures.bucketReads, trouble: obstacle ?? readTrouble),
             roomBytes: space.roomBytes, packs: chunks.keeper.form() == .packed, isCopy: state.isCopy,
             broughtBack: broughtBack)
-        if node.leads { report.hasOutdatedRecords = keeper.hasOutdatedRecords || areRecordsUnknown }
+        if node.leads {
+            report.recordedRevision = keeper.recordedRevision
+            report.hasOutdatedRecords = keeper.hasOutdatedRecords || areRecordsUnknown
+        }
         if case .failure(let error) = renewal { report.holdTrouble = error.message }
         return report
     }
 
     /// Until a new leader has listed the records, it does not know what the last one has left undone.
     private var areRecordsUnknown: Bool {
-        guard let term = node.ledTerm, let record = node.state.bucket else { return false }
-        return record.takesChunks && record.objects > 0 && state.withLock { $0.recordedTerm } != term
+        guard node.leads, let record = node.state.bucket else { return false }
+        return record.takesChunks && record.objects > 0 && keeper.recordedRevision == nil
+    }
+
+    /// Whether the leader among these members has brought the records of all changed versions up to date.
+    private func areRecordsCurrent(by reports: [BucketReport]) async throws(HoldfastError) -> Bool {
+        guard Set(reports.compactMap(\.hasOutdatedRecords)) == [false] else { return false }
+        guard let revision = reports.compactMap(\.recordedRevision).min(), let record = node.state.bucket else {
+            return true
+        }
+        return try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await !keeper.hasChangedVersions(after: revision, record)
+        }
     }
 
     /// Why this node cannot finish the present leaving.
@@ -73,8 +88,7 @@ extension BucketService {
             {}
         }
         let reports = await reports()
-        let said = Set(reports.values.compactMap(\.hasOutdatedRecords))
-        let waiting = try await waitingBytes(areRecordsCurrent: said == [false])
+        let waiting = try await waitingBytes(areRecordsCurrent: areRecordsCurrent(by: Array(reports.values)))
         guard let record = node.state.bucket else { return nil }
         let ledger = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await node.read { try record.ledger(in: $0) }

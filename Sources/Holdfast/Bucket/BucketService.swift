@@ -34,8 +34,6 @@ final class BucketService: Sendable {
         var sweepFailure: String?
         /// Why it cannot update the records.
         var recordingFailure: String?
-        /// The last term in which this node has compared all records with the rows.
-        var recordedTerm: UInt64?
         var listing: Listing?
     }
 
@@ -297,12 +295,7 @@ extension BucketService: BucketServices {
         }
     }
 
-    func noteRecording(_ failure: ReplicaCore.Refusal?) {
-        state.withLock { [term = node.ledTerm] state in
-            state.recordingFailure = failure?.message
-            if failure == nil { state.recordedTerm = term }
-        }
-    }
+    func noteRecording(_ failure: ReplicaCore.Refusal?) { state.withLock { $0.recordingFailure = failure?.message } }
 
     func noteSweep(_ failure: ReplicaCore.Refusal?) { state.withLock { $0.sweepFailure = failure?.message } }
 }

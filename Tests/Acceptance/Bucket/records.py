@@ -3,6 +3,8 @@
 import pathlib
 import threading
 
+import pytest
+
 from harness.checks import expect, same
 from harness.conditions import condition, no_condition
 from harness.homes import BRIEF, EXTENSIBLE, QUICK, Home, drop_cache, status, stored
@@ -257,3 +259,24 @@ def test_every_member_gives_the_leaders_word_on_records(world):
     home.liar.hook = None
     may_list.set()
     eventually("no member said that it waits", lambda: waiting() == {False})
+
+
+@pytest.mark.parametrize("fault", ["denied", "hangs"])
+def test_an_undelete_waits_while_the_records_cannot_be_listed(world, fault):
+    """An import would skip the version, although the leader has not found its outdated record yet."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+
+    def is_recorded_as_deleted(): return all(name.endswith("deleted") for name in below(home, "versions/"))
+    site("model", "delete", "m@1")
+    stored(site)
+    expect(is_recorded_as_deleted(), "nothing waits, although the deletion has no record")
+    may_list = threading.Event()
+    world.closing.callback(may_list.set)
+    home.liar.hook = lambda request: None if "versions/" not in request.prefix else (
+        "denied" if fault == "denied" else may_list.wait() and None)
+    site("model", "undelete", "m@1")
+    expect(status(site)["waitingBytes"], "nothing waits, although the undelete has no record")
+    home.liar.hook = None
+    may_list.set()
+    stored(site)
+    expect(not is_recorded_as_deleted(), "nothing waits, although the record is outdated")

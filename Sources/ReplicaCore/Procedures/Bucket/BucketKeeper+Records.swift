@@ -13,6 +13,7 @@ extension BucketKeeper {
             let (term, begun, revision) = (node.ledTerm, milliseconds, node.state.applied.revision)
             guard hasMarks, record.takesChunks else {
                 writers.noteBehind(since: nil, in: term)
+                writers.noteRecorded(through: revision, in: term)
                 writers.unrecordedDeletions = []
                 return host.noteRecording(nil)
             }
@@ -30,6 +31,7 @@ extension BucketKeeper {
             let mayArrive = done.at < changedAt + Limits.bucketPutMillisecondsMax
             let pause = min(settings.sweepMilliseconds, mayArrive ? settings.lookMilliseconds : .max)
             guard versions != done.versions || writers.hasOutdatedRecords || milliseconds >= done.at + pause else {
+                writers.noteRecorded(through: revision, in: term)
                 return writers.noteBehind(since: nil, in: term)
             }
             writers.noteBehind(since: writers.behindSince(in: term) ?? begun, in: term)
@@ -48,6 +50,7 @@ extension BucketKeeper {
             try await noteRecorded(record)
             // What has changed during this pass waits for the next one.
             writers.noteBehind(since: node.state.applied.revision == revision ? nil : begun, in: term)
+            writers.noteRecorded(through: revision, in: term)
             host.noteRecording(nil)
             (done, verifiedCalls) = ((versions, milliseconds), calls)
         }
@@ -166,6 +169,16 @@ extension BucketKeeper {
 
     /// Whether the leader has found a record that it has not brought up to date yet.
     package var hasOutdatedRecords: Bool { writers.hasOutdatedRecords }
+
+    /// The leader has compared all records with the rows of this revision. Nil until it has done so in its term.
+    package var recordedRevision: UInt64? { writers.recordedRevision(in: node.ledTerm) }
+
+    /// Whether a version has changed after this revision. A new version does not count, because its upload waits.
+    package func hasChangedVersions(after revision: UInt64, _ record: BucketRecord) async throws(Refusal) -> Bool {
+        guard node.state.applied.revision != revision else { return false }
+        if try await read(record, { try RecordedVersion.rejoinLeap(in: $1) }) > revision { return true }
+        return try await versions(record).all.contains { $0.modRevision > max(revision, $0.publishedRevision) }
+    }
 
     /// The versions that wait for an undelete, and that the bucket still lists because their deletion may be outdated.
     package var unrecordedDeletions: [String] { writers.unrecordedDeletions }
