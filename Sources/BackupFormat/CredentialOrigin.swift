@@ -11,7 +11,7 @@ indirect enum CredentialOrigin: Sendable {
     /// The result of one reading. `source` names the origin in error messages.
     typealias Issue = (credentials: S3Credentials, expiration: String?, source: String)
 
-    case keys(S3Credentials)
+    case keys(S3Credentials, file: String)
     case file(String)
     case command(String, source: String)
     case container(url: String)
@@ -100,7 +100,7 @@ indirect enum CredentialOrigin: Sendable {
         } else if let line = profile["credential_process"], profile.keys.credentialsFile == nil {
             self = .command(line, source: "The credential_process of the AWS profile '\(profile.name)'")
         } else if let keys {
-            self = .keys(keys)
+            self = .keys(keys, file: profile.keys.credentialsFile == nil ? "config" : "credentials")
         } else {
             throw wrong("has no credentials. Add some, or unset \(Self.profileVariable).")
         }
@@ -110,10 +110,10 @@ indirect enum CredentialOrigin: Sendable {
         ["RoleArn": role, "RoleSessionName": session ?? "holdfast-\(WallClock.milliseconds)"]
     }
 
-    /// Says whose credentials these are, as far as the settings show that. Keys may be rotated, so they do not count.
+    /// Says whose credentials these are, as far as the settings show that. Keys may be rotated, so only their file counts.
     var identity: String {
         switch self {
-        case .keys: "keys"
+        case .keys(_, let file): "keys in the \(file) file"
         case .file: "a file"
         case .command: "a command"
         case .container: "the container's role"
@@ -137,7 +137,7 @@ indirect enum CredentialOrigin: Sendable {
             return (credentials, expiration, server.name)
         }
         switch self {
-        case .keys(let keys): return (keys, nil, "The AWS profile")
+        case .keys(let keys, _): return (keys, nil, "The AWS profile")
         case .file(let path):
             let source = "The file of \(Self.fileVariable)"
             return try await threads.reading { () throws(Refusal) in

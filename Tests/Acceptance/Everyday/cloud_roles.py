@@ -252,6 +252,25 @@ def test_a_node_keeps_the_role_of_its_profile_while_the_config_file_is_empty(wor
     same(identities(), {"sts"}, "the identities are")
 
 
+def test_a_node_does_not_fall_from_the_keys_of_one_file_to_those_of_the_other(world, place):
+    """The refused keys make the node read its profile again."""
+    credentials = world.work / ".aws/credentials"
+    credentials.write_text(text := f"[prod]\n{KEYS}aws_session_token = first\n")
+    (world.work / ".aws/config").write_text(f"[profile prod]\n{KEYS}aws_session_token = other\n")
+    site = world.site(environment={"HOME": str(world.work), "AWS_PROFILE": "prod"})
+    site("bucket", "set", place.liar.url("models"), "--key", place.key)
+    credentials.write_text("")
+    place.liar.hook = lambda request: "expired" if request.token == "first" else None
+
+    def identities(): return {each.token for each in place.liar.requests}
+    eventually("the node had read its profile again", lambda: "other" in identities()
+               or "has changed from keys in the credentials file" in site("bucket", "check", status=None).text)
+    credentials.write_text(text)
+    place.liar.hook = None
+    eventually("the node had its keys again", lambda: site("bucket", "check", status=None).status == 0)
+    same(identities(), {"first"}, "the identities are")
+
+
 def test_the_bucket_renews_its_role_before_it_expires(world, place, issuer):
     issuer.seconds = 8
     site = world.site(environment=web_identity(world, issuer))
