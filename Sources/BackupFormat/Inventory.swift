@@ -97,6 +97,7 @@ package struct NameSet: Sendable {
 
     var isEmpty: Bool { hashes.isEmpty }
     package func contains(_ name: String) -> Bool { hashes.contains(name.hashValue) }
+    func overlaps(_ other: NameSet) -> Bool { !hashes.isDisjoint(with: other.hashes) }
     package mutating func insert(_ name: String) { hashes.insert(name.hashValue) }
 
     /// Returns whether it had the name.

@@ -29,7 +29,7 @@ extension Repository {
         if kind != .full, let base = kind == .differential ? lastFull : own.last {
             reuse.preferred = try await needs(of: [base.id])
         }
-        var (starts, versionsSent) = (0, 0)
+        var (starts, versionsSent, known) = (0, 0, Set(catalog.backups.map(\.id)))
         while starts < BackupLimits.startsMax {
             starts += 1
             manifest.id = Self.newRun()
@@ -43,6 +43,17 @@ extension Repository {
                 if layout.versions > versionsSent { (starts, versionsSent) = (starts - 1, layout.versions) }
                 sent = nil
                 continue
+            }
+            // An unfinished run may be alive. If it has ended meanwhile, the two backups may have only one copy.
+            if manifest.kind == .full, case let newer = try await listed().filter({ known.insert($0).inserted }),
+                layout.shares(try await needs(of: newer))
+            {
+                if kind == .incremental {
+                    manifest.kind = .incremental
+                } else {
+                    (reuse.avoided, sent) = (try await needs(of: Array(known)), nil)
+                    continue
+                }
             }
             (manifest.contents, manifest.bytes, manifest.sentBytes) = (layout.contents, bytes, progress.now.bytes)
             manifest.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
@@ -160,6 +171,11 @@ private struct BackupLayout: Sendable {
     var reused = NameSet()
     /// How many versions of the draft it has. It lacks the others if the claim is full.
     var versions = 0
+
+    /// Whether it needs any of these objects.
+    func shares(_ names: NameSet) -> Bool {
+        reused.overlaps(names) || uploads.contains { names.contains($0.reference.name) }
+    }
 
     /// - Parameter choose: the name for an object with these bytes, and whether this run must send it.
     init(_ draft: BackupDraft, choose: (Digest) -> (name: String, isNew: Bool)) throws(HoldfastError) {

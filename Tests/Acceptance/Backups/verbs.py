@@ -1,5 +1,9 @@
 """What the verbs promise when nothing fails: extract, the kinds of backup, two repositories, and who may do what."""
 
+import threading
+
+import pytest
+
 from harness.checks import expect, same
 from harness.places import Folder
 from harness.times import moment, now
@@ -83,6 +87,39 @@ def test_the_kinds_differ_only_in_what_they_send(world):
         site("backup", "forget", backup)
     same({name.split("-")[1][:16] for name in place.names("objects/")}, {full["id"]}, "the objects are those of")
     world.restores(place, site.state)
+
+
+@pytest.mark.parametrize("last", ["full", "first"])
+def test_two_backups_that_are_called_full_share_no_object(world, last):
+    """A full backup begins when the repository's first one has sent everything. `last` ends after the other."""
+    site, place = world.site(), world.bucket()
+    site.publish("model@1", files=1, size=1_000_000)
+    gates, waiting, puts = {"first": threading.Event(), "full": threading.Event()}, set(), set()
+    for gate in gates.values():
+        world.closing.callback(gate.set)
+
+    def hold(request):
+        if place.asks(request, "PUT", "objects/"):
+            puts.add(request.name)
+        # The first one waits at step 6 of BackupFormat.md, and the full one at step 3.
+        name = ("first" if puts and not waiting and request.prefix.endswith("objects/")
+                else "full" if waiting and place.asks(request, "PUT", "needs/") else None)
+        if name:
+            waiting.add(name)
+            gates[name].wait()
+    place.liar.hook, commands = hold, {}
+    for name, kind in (("first", "incremental"), ("full", "full")):
+        commands[name] = site.begin("backup", "run", *place.options, "--kind", kind, "--json")
+        eventually(f"the {name} backup waited", lambda name=name: name in waiting)
+    made = {}
+    for name in sorted(gates, key=lambda each: each == last):
+        gates[name].set()
+        made[name] = commands[name].end().json
+    same((made["first"]["kind"], made["full"]["kind"]), ("full" if last == "full" else "incremental", "full"), "the kinds are")
+    if last == "full":
+        expect(made["full"]["sentBytes"] > made["full"]["bytes"] * 0.99, f"a full backup sent only a part: {made}")
+    for backup in made.values():
+        world.restores(place, site.state, backup["id"])
 
 
 def test_two_repositories_have_their_own_schedules_and_failures(world):
