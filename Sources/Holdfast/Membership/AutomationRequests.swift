@@ -12,9 +12,12 @@ enum AutomationRequests {
     static var handlers: [Handler] {
         [
             .task(status) { (_, call) async throws(HoldfastError) in
+                let mayBeOld = call.consistency == .stale
                 do throws(HoldfastError) {
-                    try await call.parts.replica.barrier(deadline: min(call.deadline, .now() + .milliseconds(500)))
+                    try await call.parts.replica.barrier(
+                        deadline: min(call.deadline, mayBeOld ? .now() + .milliseconds(500) : .distantFuture))
                 } catch {
+                    guard mayBeOld else { throw error }
                     call.parts.services.log(.debug, "The state of automation may be old.", ["reason": error.message])
                 }
                 return answer(call)

@@ -112,7 +112,7 @@ extension FirstStart {
             let old = report.addresses.first(where: { $0.endpoint == own })?.node
         else { return configuration.replace }
         // A join token is a person's decision.
-        if configuration.joinToken == nil, try await cluster.automation().isPaused {
+        if configuration.joinToken == nil, try await isPaused(cluster, report) {
             throw HoldfastError(
                 .preconditionFailed,
                 "The disk of node \(old) is empty, and automation is paused. Mount the disk, or add --replace \(old), "
@@ -124,8 +124,21 @@ extension FirstStart {
         for lost in report.addresses where lost.endpoint == own && lost.node != old && lost.incarnation != disk {
             if mayRemove, report.members.learners.contains(lost.node) { try await cluster.removeMember(lost.node) }
         }
-        logger.warning("The disk of node \(old) is empty, so this node takes its place.")
+        if !report.addresses.contains(where: { $0.node == old && $0.incarnation == disk }) {
+            logger.warning("The disk of node \(old) is empty, so this node takes its place.")
+        }
         return old
+    }
+
+    /// Asks a quorum, because the node that answers may have missed the pause.
+    private func isPaused(_ cluster: Store, _ report: MembershipReport) async throws(HoldfastError) -> Bool {
+        do throws(HoldfastError) {
+            return try await cluster.router.call(AutomationRequests.status, Nothing(), deadline: cluster.deadline)
+                .isPaused
+        } catch {
+            guard Attempts.isWorthRepeating(error.code) else { throw error }
+            throw Self.unanswered(error, at: report.addresses.map(\.endpoint))
+        }
     }
 
     /// What another first member knows of its cluster; nil if it does not answer.

@@ -152,6 +152,15 @@ struct FirstStart: Sendable {
         }
     }
 
+    /// The error of a node that gives up because the cluster has no leader.
+    static func unanswered(_ error: HoldfastError, at endpoints: [String]) -> HoldfastError {
+        HoldfastError(
+            .unavailable,
+            "No leader answered this node's request to join. Before you try again, see whether the cluster has a "
+                + "quorum: holdfast cluster status --endpoint \(endpoints.joined(separator: ","))",
+            details: ["reason": error.message])
+    }
+
     /// Gets an ID from the leader, and formats the directory with it.
     private func enter(
         _ cluster: Store, at endpoints: [String], as address: String, replacing old: UInt64?
@@ -178,12 +187,7 @@ struct FirstStart: Sendable {
             if configuration.spare, error.code == .notFound {
                 throw HoldfastError(ReplicaCore.Refusal.needsUpgrade("A spare"))
             }
-            guard error.code == .outcomeUnknown else { throw error }
-            throw HoldfastError(
-                .unavailable,
-                "No leader answered this node's request to join. Before you try again, see whether the cluster has a "
-                    + "quorum: holdfast cluster status --endpoint \(endpoints.joined(separator: ","))",
-                details: ["reason": error.message])
+            throw error.code == .outcomeUnknown ? Self.unanswered(error, at: endpoints) : error
         }
         try await onDisk { try answer.format(directory, key: key, address: address, preparation: preparation) }
         let node = answer.node

@@ -156,6 +156,16 @@ struct NodeServices: SiteServices {
         }
     }
 
+    /// Returns once a quorum has confirmed that this node leads, and all that was committed is applied here. A node that
+    /// only believes that it leads, or has just started, would answer from an old state.
+    func confirmLeadership(deadline: NIODeadline) async throws(HoldfastError) {
+        try await answering { () throws(ReplicaCore.Refusal) in
+            try requireLeader()
+            try await barrier(patience: deadline.patience)
+            try requireLeader()
+        }
+    }
+
     /// Runs a procedure for a caller of this node. If another node leads, the error names it.
     func answering<Value>(
         _ body: () async throws(ReplicaCore.Refusal) -> Value

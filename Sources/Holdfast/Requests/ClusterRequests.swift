@@ -46,6 +46,10 @@ enum ClusterRequests {
                 try await carryOut(.replace(old: asked.old, new: asked.new.node, endpoint: asked.new.endpoint), call)
             },
             .task(transferLeadership) { (asked, call) async throws(HoldfastError) in
+                // A transfer to another node needs no barrier, so it also works if this node's disk is slow.
+                if asked.node == call.parts.identity.node {
+                    try await call.parts.services.confirmLeadership(deadline: call.deadline)
+                }
                 try await call.parts.replica.ask { .transfer($0, to: asked.node) }
                 return Nothing()
             },
@@ -82,6 +86,8 @@ enum ClusterRequests {
         }
         call.parts.spares.operations.add(1, ordering: .relaxed)
         defer { call.parts.spares.operations.subtract(1, ordering: .relaxed) }
+        // A change that seems to be done already proposes nothing, so nothing else would ask a quorum.
+        try await call.parts.services.confirmLeadership(deadline: call.deadline)
         if let leaver = request.leaver { try await call.parts.orphans.checkRemoval(of: leaver) }
         // The answer must be on its way before the caller gives up.
         let patience = (call.deadline - .milliseconds(300)).patience

@@ -31,7 +31,9 @@ enum JoinRequests {
                 return try await admit(asked.node, key, call)
             },
             .task(authority) { (_, call) async throws(HoldfastError) in
-                AuthorityName(
+                // A node that is behind may name an authority that still trusts a removed member.
+                try await call.parts.replica.barrier(deadline: call.deadline)
+                return AuthorityName(
                     fingerprint: call.parts.keyring.authority.fingerprint, milliseconds: WallClock.milliseconds)
             },
         ]

@@ -13,7 +13,7 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
     let access: Access
     /// What the sender needs besides, for the names in one input.
     let accessToInput: (@Sendable (Input) -> Access)?
-    /// Which node answers it.
+    /// Where the sender sends it. It may reach another node, so a handler that must lead checks that itself.
     let route: Router.Route
     /// Whether it changes something. If no answer comes, the caller is told that it may have happened.
     let isWrite: Bool

@@ -41,7 +41,7 @@ enum SiteRequests {
     static var handlers: [Handler] {
         [
             .task(status) { (_, call) async throws(HoldfastError) in
-                try await call.parts.site.requireLeader(call.deadline)
+                try await call.parts.services.confirmLeadership(deadline: call.deadline)
                 let status = try await call.parts.site.status()
                 return call.rights.seesNamesInStatus ? status : status.withoutNames
             },
@@ -127,7 +127,7 @@ extension Handler {
     ) -> Handler {
         task(request) { (input, call) async throws(HoldfastError) in
             let (site, deadline) = (call.parts.site, call.deadline - SiteService.answerTime)
-            try await site.requireLeader(call.deadline)
+            try await site.node.confirmLeadership(deadline: call.deadline)
             if request.isWrite { await site.waitForLineage(deadline) }
             return try await body(input, site, deadline)
         }

@@ -72,16 +72,6 @@ final class SiteService: Sendable {
 
     // MARK: Requests
 
-    /// Refused where another leads. Returns once all that was committed is applied here: a leader that has just started
-    /// would tell of the state that it last wrote, or of none.
-    func requireLeader(_ deadline: NIODeadline) async throws(HoldfastError) {
-        try await node.answering { () throws(Refusal) in
-            try node.requireLeader()
-            try await node.barrier(patience: deadline.patience)
-            try node.requireLeader()
-        }
-    }
-
     /// Waits for the first leader of a new cluster, which names its lineage a moment after it was elected.
     func waitForLineage(_ deadline: NIODeadline) async {
         let end = min(deadline, .now() + Self.levelTime)
