@@ -51,7 +51,7 @@ def test_a_later_pod_of_five_can_be_the_survivor(operator):
     operator.store()
     operator("kubectl delete --wait=false {pvc/data-,pod/}holdfast-{0,1,2}")
     operator.until("the empty pods had given up", lambda: 3 == sum(
-        bool(pod.main.poll()) for _, pod in operator.machines.running.copy().values()))
+        pod.main.poll() == 1 for _, pod in operator.machines.running.copy().values()))
     # The recovery must not rely on the longer list.
     operator.edit("nodes.yaml", re.escape(later), "")
     operator("kubectl apply -k Cluster/kubernetes")
