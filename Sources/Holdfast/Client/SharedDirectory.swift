@@ -172,7 +172,9 @@ final class SharedDirectory: RequestTarget {
             }
             guard .now() < deadline, !Task.isCancelled else {
                 throw HoldfastError(
-                    .unavailable, "\(holder) has \(name) open and does not answer. Wait for that process, or stop it.")
+                    .unavailable,
+                    "\(holder) has \(name) open and does not answer. Wait for that process, or stop it. If it is a new "
+                        + "node, its log says what it waits for.")
             }
             // The pauses grow, or many waiting processes would take the processor from the one that opens the store.
             await pause.wait()

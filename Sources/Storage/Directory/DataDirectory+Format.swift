@@ -129,7 +129,8 @@ extension DataDirectory {
     static func unfinishedRestore(_ layout: DataLayout) -> DirectoryError {
         DirectoryError(
             .notEmpty,
-            "\(layout.root) holds only a part of a restore. Run the restore again, or join a cluster with --join.")
+            "\(layout.root) holds only a part of a restore. Run the restore again. To join a cluster instead, "
+                + "use --join without --secret-file, or empty the directory.")
     }
 
     /// Refuses what is there already. Changes nothing.

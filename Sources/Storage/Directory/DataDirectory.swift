@@ -271,6 +271,12 @@ extension DataDirectory {
                 .notFormatted,
                 "\(layout.root) is empty. Check the path, or start a new cluster: holdfast serve --data \(layout.root)")
         }
+        if names.allSatisfy(Preparation.names.contains) {
+            throw DirectoryError(
+                .notEmpty,
+                "\(layout.root) holds no data, because no node has finished its first start there. Check the path, or "
+                    + "use the directory of another node.")
+        }
         throw DirectoryError(
             .notEmpty,
             "\(layout.root) is not a Holdfast data directory: it holds \(names[0]). "
