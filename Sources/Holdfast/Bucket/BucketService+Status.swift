@@ -30,7 +30,8 @@ extension BucketService {
             broughtBack: broughtBack)
         if node.leads {
             report.recordedRevision = keeper.recordedRevision
-            report.hasOutdatedRecords = keeper.hasOutdatedRecords || areRecordsUnknown
+            report.hasOutdatedRecords =
+                keeper.hasOutdatedRecords || areRecordsUnknown && node.state.bucket?.objects != 0
         }
         if case .failure(let error) = renewal { report.holdTrouble = error.message }
         return report
@@ -38,16 +39,17 @@ extension BucketService {
 
     /// Until a new leader has listed the records, it does not know what the last one has left undone.
     private var areRecordsUnknown: Bool {
-        guard node.leads, let record = node.state.bucket else { return false }
-        return record.takesChunks && record.objects > 0 && keeper.recordedRevision == nil
+        node.leads && node.state.featureVersion >= FeatureVersion.fifth && node.state.bucket?.takesChunks == true
+            && keeper.recordedRevision == nil
     }
 
     /// Whether the leader among these members has brought the records of all changed versions up to date.
     private func areRecordsCurrent(by reports: [BucketReport]) async throws(HoldfastError) -> Bool {
-        guard Set(reports.compactMap(\.hasOutdatedRecords)) == [false] else { return false }
-        guard let revision = reports.compactMap(\.recordedRevision).min(), let record = node.state.bucket else {
-            return true
+        guard Set(reports.compactMap(\.hasOutdatedRecords)) == [false], let record = node.state.bucket else {
+            return false
         }
+        // Even a cluster without objects may have deleted a version that the bucket still lists.
+        let revision = reports.compactMap(\.recordedRevision).min() ?? 0
         return try await node.answering { () throws(ReplicaCore.Refusal) in
             try await !keeper.hasChangedVersions(after: revision, record)
         }

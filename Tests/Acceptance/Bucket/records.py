@@ -11,7 +11,7 @@ from harness.homes import BRIEF, EXTENSIBLE, QUICK, Home, drop_cache, status, st
 from harness.pairs import await_standby, follow
 from harness.waits import eventually, seldom
 
-from .doubles import copied, fresh, holding, names_only, owner_of, reads_all_from_the_bucket, restored, wake
+from .doubles import copied, fresh, holding, names_only, owner_of, reads_all_from_the_bucket, recovered, restored, wake
 
 
 def below(home, folder): return {name for name in list(home.liar.objects) if name.startswith(home.prefix + folder)}
@@ -280,3 +280,27 @@ def test_an_undelete_waits_while_the_records_cannot_be_listed(world, fault):
     may_list.set()
     stored(site)
     expect(not is_recorded_as_deleted(), "nothing waits, although the record is outdated")
+
+
+def test_a_deletion_from_before_a_take_over_waits_for_its_record(world):
+    """While the cluster only read its bucket, it compared no records."""
+    first, home, _ = owner_of(world, "m@1", settings=QUICK)
+    first.nodes[0].kill()
+    second = wake(recovered(first))
+    second("model", "delete", "m@1", "--now", "--force")
+    has_claimed, may_list = threading.Event(), threading.Event()
+    world.closing.callback(may_list.set)
+
+    def hang_after_the_claim(request):
+        if request.method == "PUT" and "owners/" in request.name:
+            has_claimed.set()
+        if has_claimed.is_set() and "versions/" in request.prefix:
+            may_list.wait()
+    home.liar.hook = hang_after_the_claim
+    take_over = second.begin("bucket", "take-over")
+    now = eventually("the cluster owned the bucket", lambda: (now := status(second))["isOwn"] and now)
+    expect(now["waitingBytes"], "nothing waits, although the bucket still lists the version")
+    may_list.set()
+    take_over.end()
+    stored(second)
+    expect(all(name.endswith("erased") for name in below(home, "versions/")), "the record is outdated")

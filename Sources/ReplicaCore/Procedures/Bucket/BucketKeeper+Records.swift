@@ -13,7 +13,6 @@ extension BucketKeeper {
             let (term, begun, revision) = (node.ledTerm, milliseconds, node.state.applied.revision)
             guard hasMarks, record.takesChunks else {
                 writers.noteBehind(since: nil, in: term)
-                writers.noteRecorded(through: revision, in: term)
                 writers.unrecordedDeletions = []
                 return host.noteRecording(nil)
             }
@@ -31,7 +30,7 @@ extension BucketKeeper {
             let mayArrive = done.at < changedAt + Limits.bucketPutMillisecondsMax
             let pause = min(settings.sweepMilliseconds, mayArrive ? settings.lookMilliseconds : .max)
             guard versions != done.versions || writers.hasOutdatedRecords || milliseconds >= done.at + pause else {
-                writers.noteRecorded(through: revision, in: term)
+                writers.noteRecorded(through: revision, of: record, in: term)
                 return writers.noteBehind(since: nil, in: term)
             }
             writers.noteBehind(since: writers.behindSince(in: term) ?? begun, in: term)
@@ -50,7 +49,7 @@ extension BucketKeeper {
             try await noteRecorded(record)
             // What has changed during this pass waits for the next one.
             writers.noteBehind(since: node.state.applied.revision == revision ? nil : begun, in: term)
-            writers.noteRecorded(through: revision, in: term)
+            writers.noteRecorded(through: revision, of: record, in: term)
             host.noteRecording(nil)
             (done, verifiedCalls) = ((versions, milliseconds), calls)
         }
@@ -170,8 +169,11 @@ extension BucketKeeper {
     /// Whether the leader has found a record that it has not brought up to date yet.
     package var hasOutdatedRecords: Bool { writers.hasOutdatedRecords }
 
-    /// The leader has compared all records with the rows of this revision. Nil until it has done so in its term.
-    package var recordedRevision: UInt64? { writers.recordedRevision(in: node.ledTerm) }
+    /// The leader has compared all records with the rows of this revision. Nil until it has done so in its term, and
+    /// again after a move or a take-over.
+    package var recordedRevision: UInt64? {
+        node.state.bucket.flatMap { writers.recordedRevision(of: $0, in: node.ledTerm) }
+    }
 
     /// Whether a version has changed after this revision. A new version does not count, because its upload waits.
     package func hasChangedVersions(after revision: UInt64, _ record: BucketRecord) async throws(Refusal) -> Bool {
