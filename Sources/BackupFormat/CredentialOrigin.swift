@@ -13,7 +13,7 @@ indirect enum CredentialOrigin: Sendable {
 
     case keys(S3Credentials, file: String)
     case file(String)
-    case command(String, source: String)
+    case command(String, source: String, file: String? = nil)
     case container(url: String)
     /// Both have the parameters for STS.
     case webIdentity([String: String], tokenFile: String)
@@ -98,7 +98,8 @@ indirect enum CredentialOrigin: Sendable {
         } else if profile["web_identity_token_file"] != nil, keys == nil || earlier.isEmpty {
             throw wrong("has web_identity_token_file, but no role_arn.")
         } else if let line = profile["credential_process"], profile.keys.credentialsFile == nil {
-            self = .command(line, source: "The credential_process of the AWS profile '\(profile.name)'")
+            let source = "The credential_process of the AWS profile '\(profile.name)'"
+            self = .command(line, source: source, file: profile.fileOfProcess)
         } else if let keys {
             self = .keys(keys, file: profile.keys.credentialsFile == nil ? "config" : "credentials")
         } else {
@@ -110,12 +111,12 @@ indirect enum CredentialOrigin: Sendable {
         ["RoleArn": role, "RoleSessionName": session ?? "holdfast-\(WallClock.milliseconds)"]
     }
 
-    /// Says whose credentials these are, as far as the settings show that. Keys may be rotated, so only their file counts.
+    /// Says whose credentials these are, as far as the settings show that. Of keys and commands, only the file counts.
     var identity: String {
         switch self {
         case .keys(_, let file): "keys in the \(file) file"
         case .file: "a file"
-        case .command: "a command"
+        case .command(_, _, let file): "a command" + (file.map { " in the \($0) file" } ?? "")
         case .container: "the container's role"
         case .webIdentity(let parameters, _), .role(let parameters, _): "the role \(parameters["RoleArn"] ?? "")"
         }
@@ -143,7 +144,7 @@ indirect enum CredentialOrigin: Sendable {
             return try await threads.reading { () throws(Refusal) in
                 try Self.decode(CredentialReader(source: source).contents(of: path), from: source)
             }
-        case .command(let line, let source):
+        case .command(let line, let source, _):
             return try await threads.reading { () throws(Refusal) in
                 try Self.decode(CredentialReader(source: source).output(of: line), from: source)
             }

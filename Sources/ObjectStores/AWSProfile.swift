@@ -9,6 +9,8 @@ package struct AWSProfile: Sendable {
     package let name: String
     /// The keys in each file. AWS ranks `credential_process` between the two.
     package let keys: (credentialsFile: S3Credentials?, configFile: S3Credentials?)
+    /// The file from which `credential_process` comes: "credentials" or "config".
+    package let fileOfProcess: String
     private let values: Section
     /// The section that `services` names. Its settings are called like `s3.endpoint_url`.
     private let services: Section
@@ -35,6 +37,7 @@ package struct AWSProfile: Sendable {
         }
         self.name = name
         keys = (try Self.keys(in: secrets ?? [:], of: name), try Self.keys(in: config, of: name))
+        fileOfProcess = secrets?["credential_process"] == nil ? "config" : "credentials"
         values = config.merging(secrets ?? [:]) { $1 }
         services = values["services"].flatMap { configs["services \($0)"] }?.filter { !$1.isEmpty } ?? [:]
         // Without such a setting, the profile would mean another identity.

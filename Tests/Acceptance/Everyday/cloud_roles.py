@@ -252,11 +252,17 @@ def test_a_node_keeps_the_role_of_its_profile_while_the_config_file_is_empty(wor
     same(identities(), {"sts"}, "the identities are")
 
 
-def test_a_node_does_not_fall_from_the_keys_of_one_file_to_those_of_the_other(world, place):
+@pytest.mark.parametrize("source", ["keys", "a command"])
+def test_a_node_does_not_fall_from_one_file_of_its_profile_to_the_other(world, place, source):
     """The refused keys make the node read its profile again."""
+    def settings(token):
+        answer = {"Version": 1, "AccessKeyId": Liar.access_key, "SecretAccessKey": Liar.secret_key,
+                  "SessionToken": token}
+        return (f"{KEYS}aws_session_token = {token}\n" if source == "keys"
+                else f"credential_process = echo '{json.dumps(answer)}'\n")
     credentials = world.work / ".aws/credentials"
-    credentials.write_text(text := f"[prod]\n{KEYS}aws_session_token = first\n")
-    (world.work / ".aws/config").write_text(f"[profile prod]\n{KEYS}aws_session_token = other\n")
+    credentials.write_text(text := f"[prod]\n{settings('first')}")
+    (world.work / ".aws/config").write_text(f"[profile prod]\n{settings('other')}")
     site = world.site(environment={"HOME": str(world.work), "AWS_PROFILE": "prod"})
     site("bucket", "set", place.liar.url("models"), "--key", place.key)
     credentials.write_text("")
@@ -264,7 +270,7 @@ def test_a_node_does_not_fall_from_the_keys_of_one_file_to_those_of_the_other(wo
 
     def identities(): return {each.token for each in place.liar.requests}
     eventually("the node had read its profile again", lambda: "other" in identities()
-               or "has changed from keys in the credentials file" in site("bucket", "check", status=None).text)
+               or f"has changed from {source} in the credentials file" in site("bucket", "check", status=None).text)
     credentials.write_text(text)
     place.liar.hook = None
     eventually("the node had its keys again", lambda: site("bucket", "check", status=None).status == 0)
