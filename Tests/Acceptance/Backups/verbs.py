@@ -91,21 +91,16 @@ def test_the_kinds_differ_only_in_what_they_send(world):
 
 @pytest.mark.parametrize("last", ["full", "first"])
 def test_two_backups_that_are_called_full_share_no_object(world, last):
-    """A full backup begins when the repository's first one has sent everything. `last` ends after the other."""
+    """A full backup begins when the repository's first one is about to write its manifest. `last` ends after the other."""
     site, place = world.site(), world.bucket()
     site.publish("model@1", files=1, size=1_000_000)
-    gates, waiting, puts = {"first": threading.Event(), "full": threading.Event()}, set(), set()
+    gates, waiting = {"first": threading.Event(), "full": threading.Event()}, set()
     for gate in gates.values():
         world.closing.callback(gate.set)
 
     def hold(request):
-        if place.asks(request, "PUT", "objects/"):
-            puts.add(request.name)
-        # The first one waits at step 6 of BackupFormat.md, and the full one at step 3.
-        name = ("first" if puts and not waiting and request.prefix.endswith("objects/")
-                else "full" if waiting and place.asks(request, "PUT", "needs/") else None)
-        if name:
-            waiting.add(name)
+        if place.asks(request, "PUT", "backups/") and len(waiting) < len(gates):
+            waiting.add(name := "full" if waiting else "first")
             gates[name].wait()
     place.liar.hook, commands = hold, {}
     for name, kind in (("first", "incremental"), ("full", "full")):
@@ -118,6 +113,7 @@ def test_two_backups_that_are_called_full_share_no_object(world, last):
     same((made["first"]["kind"], made["full"]["kind"]), ("full" if last == "full" else "incremental", "full"), "the kinds are")
     if last == "full":
         expect(made["full"]["sentBytes"] > made["full"]["bytes"] * 0.99, f"a full backup sent only a part: {made}")
+    same({each["id"] for each in world.catalog(place)["backups"]}, {each["id"] for each in made.values()}, "the backups are")
     for backup in made.values():
         world.restores(place, site.state, backup["id"])
 
