@@ -36,8 +36,9 @@ extension Repository {
             guard !catalog.indispensable(of: backup.timeline.owner).contains(id) else {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "Backup \(id) is the newest one that is proven, so it stays. First prove a newer backup of the "
-                        + "same models: holdfast backup verify --level \((catalog.proven(id) ?? .existence).rawValue)")
+                    "Backup \(id) is the newest one of its cluster that is proven, so it stays, even if that cluster is "
+                        + "gone. To free it, prove a newer backup of the same cluster and models: holdfast backup verify "
+                        + "--level \((catalog.proven(id) ?? .existence).rawValue)")
             }
         }
         guard try await vault.deletes() else {
