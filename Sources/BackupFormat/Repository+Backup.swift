@@ -29,8 +29,7 @@ extension Repository {
         if kind != .full, let base = kind == .differential ? lastFull : own.last {
             reuse.preferred = try await needs(of: [base.id])
         }
-        var (starts, versionsSent) = (0, 0)
-        var (known, superseded) = (catalog.backups.map(\.id), [String]())
+        var (starts, versionsSent, known) = (0, 0, Set(catalog.backups.map(\.id)))
         while starts < BackupLimits.startsMax {
             starts += 1
             manifest.id = Self.newRun()
@@ -45,37 +44,25 @@ extension Repository {
                 sent = nil
                 continue
             }
+            // An unfinished run may be alive. If it has ended meanwhile, the two backups may have only one copy.
+            if manifest.kind == .full, case let newer = try await listed().filter({ known.insert($0).inserted }),
+                layout.shares(try await needs(of: newer))
+            {
+                if kind == .incremental {
+                    manifest.kind = .incremental
+                } else {
+                    (reuse.avoided, sent) = (try await needs(of: Array(known)), nil)
+                    continue
+                }
+            }
             (manifest.contents, manifest.bytes, manifest.sentBytes) = (layout.contents, bytes, progress.now.bytes)
             manifest.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
-            guard try await finish(manifest) else { continue }
-            // Step 9. Of two backups that share objects, at least one sees the other's manifest here.
-            let seen = Set(known + superseded + [manifest.id])
-            let newer = manifest.kind == .full ? try await listed().filter { !seen.contains($0) } : []
-            guard layout.shares(try await needs(of: newer)) else {
-                try await withdraw(superseded)
-                return manifest
-            }
-            (known, superseded) = (known + newer, superseded + [manifest.id])
-            if kind == .incremental {
-                manifest.kind = .incremental
-            } else {
-                reuse.avoided = try await needs(of: known)
-            }
+            if try await finish(manifest) { return manifest }
         }
-        let cause =
-            superseded.isEmpty
-            ? "the repository lost a part of it every time. Check its server or disk."
-            : "other backups used its objects meanwhile. Repeat it when they have ended."
-        throw HoldfastError(.unavailable, "The backup began \(BackupLimits.startsMax) times, and \(cause)")
-    }
-
-    /// Forgets backups that a later run has replaced. If the store refuses deletions, they stay, and restore as well.
-    private func withdraw(_ ids: [String]) async throws(HoldfastError) {
-        do throws(HoldfastError) {
-            if !ids.isEmpty { try await forget(ids) }
-        } catch {
-            guard error.code == .permissionDenied else { throw error }
-        }
+        throw HoldfastError(
+            .unavailable,
+            "The backup began \(BackupLimits.startsMax) times, and the repository lost a part of it every time. "
+                + "Check its server or disk.")
     }
 
     /// Steps 1 to 6. Returns the layout with the bytes of all its objects, or nil if the backup must begin again.
