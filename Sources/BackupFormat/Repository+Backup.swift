@@ -45,9 +45,7 @@ extension Repository {
                 continue
             }
             // An unfinished run may be alive. If it has ended meanwhile, the two backups may have only one copy.
-            if manifest.kind == .full, case let newer = try await listed().filter({ known.insert($0).inserted }),
-                layout.shares(try await needs(of: newer))
-            {
+            if manifest.kind == .full, try await isShared(layout, withBackupsBeyond: &known) {
                 if kind == .incremental {
                     manifest.kind = .incremental
                 } else {
@@ -57,12 +55,27 @@ extension Repository {
             }
             (manifest.contents, manifest.bytes, manifest.sentBytes) = (layout.contents, bytes, progress.now.bytes)
             manifest.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
-            if try await finish(manifest) { return manifest }
+            guard try await finish(manifest) else { continue }
+            // Step 9. Retention and proofs may rely on a manifest at once, so this run cannot take it back.
+            var seen = known.union([manifest.id])
+            guard kind == .full, try await isShared(layout, withBackupsBeyond: &seen) else { return manifest }
+            throw HoldfastError(
+                .unavailable,
+                "Backup \(manifest.id) exists, but shares objects with a backup that ended at the same moment. For a "
+                    + "second copy, make another full backup.")
         }
         throw HoldfastError(
             .unavailable,
-            "The backup began \(BackupLimits.startsMax) times, and the repository lost a part of it every time. "
-                + "Check its server or disk.")
+            "The backup began \(BackupLimits.startsMax) times, and the repository lost a part of it every time"
+                + (known.count > catalog.backups.count ? ", or other backups used its objects" : "")
+                + ". Check its server or disk.")
+    }
+
+    /// Whether a backup that is not among `known` needs an object of this layout. Adds all backups to `known`.
+    private func isShared(_ layout: BackupLayout, withBackupsBeyond known: inout Set<String>)
+        async throws(HoldfastError) -> Bool
+    {
+        layout.shares(try await needs(of: try await listed().filter { known.insert($0).inserted }))
     }
 
     /// Steps 1 to 6. Returns the layout with the bytes of all its objects, or nil if the backup must begin again.

@@ -89,33 +89,37 @@ def test_the_kinds_differ_only_in_what_they_send(world):
     world.restores(place, site.state)
 
 
-@pytest.mark.parametrize("last", ["full", "first"])
-def test_two_backups_that_are_called_full_share_no_object(world, last):
-    """A full backup begins when the repository's first one is about to write its manifest. `last` ends after the other."""
+@pytest.mark.parametrize(("kinds", "step", "outcome"), [
+    (("incremental", "full"), 6, "incremental"), (("full", "incremental"), 6, "full"), (("full", "full"), 7, None)])
+def test_a_full_backup_shares_no_object_with_one_that_overtakes_it(world, kinds, step, outcome):
+    """The repository's first backup has sent everything, and waits at a step of BackupFormat.md while another one runs."""
     site, place = world.site(), world.bucket()
     site.publish("model@1", files=1, size=1_000_000)
-    gates, waiting = {"first": threading.Event(), "full": threading.Event()}, set()
-    for gate in gates.values():
-        world.closing.callback(gate.set)
+    has_sent, waits, may_go_on = threading.Event(), threading.Event(), threading.Event()
+    world.closing.callback(may_go_on.set)
 
     def hold(request):
-        if place.asks(request, "PUT", "backups/") and len(waiting) < len(gates):
-            waiting.add(name := "full" if waiting else "first")
-            gates[name].wait()
-    place.liar.hook, commands = hold, {}
-    for name, kind in (("first", "incremental"), ("full", "full")):
-        commands[name] = site.begin("backup", "run", *place.options, "--kind", kind, "--json")
-        eventually(f"the {name} backup waited", lambda name=name: name in waiting)
-    made = {}
-    for name in sorted(gates, key=lambda each: each == last):
-        gates[name].set()
-        made[name] = commands[name].end().json
-    same((made["first"]["kind"], made["full"]["kind"]), ("full" if last == "full" else "incremental", "full"), "the kinds are")
-    if last == "full":
-        expect(made["full"]["sentBytes"] > made["full"]["bytes"] * 0.99, f"a full backup sent only a part: {made}")
-    same({each["id"] for each in world.catalog(place)["backups"]}, {each["id"] for each in made.values()}, "the backups are")
-    for backup in made.values():
-        world.restores(place, site.state, backup["id"])
+        if place.asks(request, "PUT", "objects/"):
+            has_sent.set()
+        is_step = place.asks(request, "LIST", "objects/") if step == 6 else place.asks(request, "PUT", "backups/")
+        if is_step and has_sent.is_set() and not waits.is_set():
+            waits.set()
+            may_go_on.wait()
+    place.liar.hook = hold
+    slow = site.begin("backup", "run", *place.options, "--kind", kinds[0], "--json")
+    eventually("the first backup waited", waits.is_set)
+    site.back_up(*place.options, "--kind", kinds[1])
+    may_go_on.set()
+    if outcome:
+        same(slow.end().json["kind"], outcome, "the kind is")
+    else:
+        slow.end("failure", says="shares objects")
+    copies = [name for name in place.names("objects/") if 900_000 < len(place.read(name)) < 1_100_000]
+    same(len(copies), 2 if outcome == "full" else 1, "the number of the model's copies is")
+    backups = world.listed(place)
+    same(len(backups), 2, "the number of backups is")
+    for backup in backups:
+        world.restores(place, site.state, backup)
 
 
 def test_two_repositories_have_their_own_schedules_and_failures(world):
