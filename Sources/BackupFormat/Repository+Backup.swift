@@ -29,10 +29,13 @@ extension Repository {
         if kind != .full, let base = kind == .differential ? lastFull : own.last {
             reuse.preferred = try await needs(of: [base.id])
         }
-        var (starts, versionsSent, known) = (0, 0, Set(catalog.backups.map(\.id)))
+        var (starts, versionsSent) = (0, 0)
+        // A full backup avoids the objects of the `earlier` backups. It may use those of its own `runs`.
+        var (earlier, runs) = (catalog.backups.map(\.id), [String]())
         while starts < BackupLimits.startsMax {
             starts += 1
             manifest.id = Self.newRun()
+            runs.append(manifest.id)
             var sent: (BackupLayout, UInt64)?
             // A run that gave up before its manifest leaves its claim to the next one.
             defer { if sent == nil { memory.withLock { [id = manifest.id] in $0.unfinished.append(id) } } }
@@ -45,11 +48,12 @@ extension Repository {
                 continue
             }
             // An unfinished run may be alive. If it has ended meanwhile, the two backups may have only one copy.
-            if manifest.kind == .full, try await isShared(layout, withBackupsBeyond: &known) {
+            if manifest.kind == .full, let newer = try await backups(sharing: layout, beyond: earlier + runs) {
                 if kind == .incremental {
                     manifest.kind = .incremental
                 } else {
-                    (reuse.avoided, sent) = (try await needs(of: Array(known)), nil)
+                    (earlier, sent) = (earlier + newer, nil)
+                    reuse.avoided = try await needs(of: earlier)
                     continue
                 }
             }
@@ -57,8 +61,9 @@ extension Repository {
             manifest.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
             guard try await finish(manifest) else { continue }
             // Step 9. Retention and proofs may rely on a manifest at once, so this run cannot take it back.
-            var seen = known.union([manifest.id])
-            guard kind == .full, try await isShared(layout, withBackupsBeyond: &seen) else { return manifest }
+            guard kind == .full, try await backups(sharing: layout, beyond: earlier + runs) != nil else {
+                return manifest
+            }
             throw HoldfastError(
                 .unavailable,
                 "Backup \(manifest.id) exists, but shares objects with a backup that ended at the same moment. For a "
@@ -67,15 +72,15 @@ extension Repository {
         throw HoldfastError(
             .unavailable,
             "The backup began \(BackupLimits.startsMax) times, and the repository lost a part of it every time"
-                + (known.count > catalog.backups.count ? ", or other backups used its objects" : "")
+                + (earlier.count > catalog.backups.count ? ", or other backups used its objects" : "")
                 + ". Check its server or disk.")
     }
 
-    /// Whether a backup that is not among `known` needs an object of this layout. Adds all backups to `known`.
-    private func isShared(_ layout: BackupLayout, withBackupsBeyond known: inout Set<String>)
-        async throws(HoldfastError) -> Bool
+    /// All backups but the `known` ones, if any of them needs an object of this layout.
+    private func backups(sharing layout: BackupLayout, beyond known: [String]) async throws(HoldfastError) -> [String]?
     {
-        layout.shares(try await needs(of: try await listed().filter { known.insert($0).inserted }))
+        let newer = Array(Set(try await listed()).subtracting(known))
+        return layout.shares(try await needs(of: newer)) ? newer : nil
     }
 
     /// Steps 1 to 6. Returns the layout with the bytes of all its objects, or nil if the backup must begin again.

@@ -1,5 +1,6 @@
 """What the verbs promise when nothing fails: extract, the kinds of backup, two repositories, and who may do what."""
 
+import collections
 import threading
 
 import pytest
@@ -120,6 +121,38 @@ def test_a_full_backup_shares_no_object_with_one_that_overtakes_it(world, kinds,
     same(len(backups), 2, "the number of backups is")
     for backup in backups:
         world.restores(place, site.state, backup)
+
+
+def test_a_full_backup_that_a_sweep_has_ended_starts_again_with_its_own_copy(world):
+    """An incremental backup overtakes it, and shares nothing with it. So the sweep takes the full one for dead."""
+    site, place = world.site(), world.bucket()
+    site.write("key")
+    oldest = site.back_up(*place.options)["id"]
+    site.publish("model@1", files=1, size=1_000_000)
+    # The full one waits at its claim, and then at the second manifest that comes.
+    gates, puts = {("needs/", 1): threading.Event(), ("backups/", 2): threading.Event()}, collections.Counter()
+    for gate in gates.values():
+        world.closing.callback(gate.set)
+
+    def hold(request):
+        for folder in ("needs/", "backups/"):
+            if place.asks(request, "PUT", folder):
+                puts[folder] += 1
+                if gate := gates.get((folder, puts[folder])):
+                    gate.wait()
+    place.liar.hook = hold
+    full = site.begin("backup", "run", *place.options, "--kind", "full", "--json")
+    eventually("the full backup waited at its claim", lambda: puts["needs/"])
+    incremental = site.back_up(*place.options)["id"]
+    gates["needs/", 1].set()
+    eventually("the full backup waited at its manifest", lambda: puts["backups/"] == 2)
+    world("backup", "forget", oldest, *place.options)
+    gates["backups/", 2].set()
+    made = full.end().json["id"]
+    expect(puts["needs/"] > 2, "the full backup has not started again")
+    copies = [name for name in place.names("objects/") if 900_000 < len(place.read(name)) < 1_100_000]
+    same(sorted(incremental in name for name in copies), [False, True], "that the copies are the incremental's is")
+    world.restores(place, site.state, made)
 
 
 def test_two_repositories_have_their_own_schedules_and_failures(world):
