@@ -1,6 +1,7 @@
 """Holds and records that are late, unreadable, copied or out of date."""
 
 import pathlib
+import signal
 import threading
 
 import pytest
@@ -12,6 +13,7 @@ from harness.pairs import await_standby, follow
 from harness.waits import eventually, seldom
 
 from .doubles import copied, fresh, holding, names_only, owner_of, reads_all_from_the_bucket, recovered, restored, wake
+from .orphans import part
 
 
 def below(home, folder): return {name for name in list(home.liar.objects) if name.startswith(home.prefix + folder)}
@@ -304,3 +306,26 @@ def test_a_deletion_from_before_a_take_over_waits_for_its_record(world):
     take_over.end()
     stored(second)
     expect(all(name.endswith("erased") for name in below(home, "versions/")), "the record is outdated")
+
+
+def test_a_deletion_that_a_rejoin_has_undone_waits_for_its_record(world):
+    """The revision goes back. The primary freezes at once, so usually its leap of the revisions has not arrived."""
+    old, home, _ = owner_of(world, "m@1", settings=QUICK)
+    new = fresh(world, QUICK)
+    part(old, new)
+    old("model", "delete", "m@1")
+    stored(old)
+    old.nodes[0].kill()
+    wake(new)("site", "promote", "--force", "--accept-loss", "unknown")
+    condition(wake(old), "site-fenced")
+    stored(old)
+    home.liar.hook = lambda request: "denied" if "versions/" in request.prefix else None
+    old("site", "rejoin", "--timeout", 60)
+    new.nodes[0].process.send_signal(signal.SIGSTOP)
+    try:
+        expect(status(old)["waitingBytes"], "nothing waits, although the record still says that m@1 is deleted")
+    finally:
+        new.nodes[0].process.send_signal(signal.SIGCONT)
+    home.liar.hook = None
+    stored(old)
+    expect(all(name.endswith("listed") for name in below(home, "versions/")), "the record is outdated")

@@ -8,9 +8,10 @@ extension BucketKeeper {
         var verifiedCalls: UInt64?
         await whileLeading("record versions in the bucket", every: settings.lookMilliseconds, rests: true) {
             state, record in
-            [state.applied.revision, state.applied.freedFloor, record.listedAt]
+            [state.applied.revision, state.applied.freedFloor, record.listedAt, state.site.rewoundIndex]
         } work: { record, failures throws(Refusal) in
-            let (term, begun, revision) = (node.ledTerm, milliseconds, node.state.applied.revision)
+            let (term, begun, scope) = (node.ledTerm, milliseconds, comparisonScope(record))
+            let revision = node.state.applied.revision
             guard hasMarks, record.takesChunks else {
                 writers.noteBehind(since: nil, in: term)
                 writers.unrecordedDeletions = []
@@ -21,16 +22,14 @@ extension BucketKeeper {
                 (try $0.ledger(in: $1).listingCalls, try RecordedVersion.rejoinLeap(in: $1))
             }
             if verifiedCalls == nil, record.listedAt != 0, record.doubted == 0 { verifiedCalls = calls }
-            var versions = [
-                term ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor, calls, leap,
-            ]
+            var versions = scope + [record.listedAt, node.state.applied.freedFloor, calls, leap]
             versions += try await self.versions(record).all.map(\.modRevision)
             if versions != done.versions { changedAt = begun }
             // A put that this leader or the one before it has given up may still arrive, with an outdated state.
             let mayArrive = done.at < changedAt + Limits.bucketPutMillisecondsMax
             let pause = min(settings.sweepMilliseconds, mayArrive ? settings.lookMilliseconds : .max)
             guard versions != done.versions || writers.hasOutdatedRecords || milliseconds >= done.at + pause else {
-                writers.noteRecorded(through: revision, of: record, in: term)
+                writers.noteRecorded(through: revision, in: scope)
                 return writers.noteBehind(since: nil, in: term)
             }
             writers.noteBehind(since: writers.behindSince(in: term) ?? begun, in: term)
@@ -49,7 +48,7 @@ extension BucketKeeper {
             try await noteRecorded(record)
             // What has changed during this pass waits for the next one.
             writers.noteBehind(since: node.state.applied.revision == revision ? nil : begun, in: term)
-            writers.noteRecorded(through: revision, of: record, in: term)
+            writers.noteRecorded(through: revision, in: scope)
             host.noteRecording(nil)
             (done, verifiedCalls) = ((versions, milliseconds), calls)
         }
@@ -169,10 +168,14 @@ extension BucketKeeper {
     /// Whether the leader has found a record that it has not brought up to date yet.
     package var hasOutdatedRecords: Bool { writers.hasOutdatedRecords }
 
-    /// The leader has compared all records with the rows of this revision. Nil until it has done so in its term, and
-    /// again after a move or a take-over.
+    /// The leader has compared all records with the rows of this revision. Nil until it has done so.
     package var recordedRevision: UInt64? {
-        node.state.bucket.flatMap { writers.recordedRevision(of: $0, in: node.ledTerm) }
+        node.state.bucket.flatMap { writers.recordedRevision(in: comparisonScope($0)) }
+    }
+
+    /// A comparison of the records counts until an election, a move, a take-over or a rejoin.
+    private func comparisonScope(_ record: BucketRecord) -> [UInt64] {
+        [node.ledTerm ?? 0, record.number, record.era, node.state.site.rewoundIndex]
     }
 
     /// Whether a version has changed after this revision. A new version does not count, because its upload waits.

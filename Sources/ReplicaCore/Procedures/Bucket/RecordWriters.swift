@@ -5,7 +5,7 @@ package final class RecordWriters: Sendable {
     /// `running` has the time at which each has begun.
     private let state = Mutex<(count: UInt64, running: [UInt64: UInt64])>((0, [:]))
     private let backlog = Mutex<(term: UInt64?, since: UInt64)?>(nil)
-    private let recorded = Mutex<(owner: [UInt64?], revision: UInt64)>(([], 0))
+    private let recorded = Mutex<(scope: [UInt64], revision: UInt64)>(([], 0))
     private let deletions = Mutex<[String]>([])
     /// `writing` is the latest pass that has found an outdated record, and `ended` the latest that has reached its end.
     private let passes = Mutex<(begun: UInt64, writing: UInt64, ended: UInt64)>((0, 0, 0))
@@ -55,14 +55,10 @@ package final class RecordWriters: Sendable {
 
     func noteBehind(since time: UInt64?, in term: UInt64?) { backlog.withLock { $0 = time.map { (term, $0) } } }
 
-    /// The records have all changes of versions through this revision, as the leader of this term knows.
-    func recordedRevision(of record: BucketRecord, in term: UInt64?) -> UInt64? {
-        recorded.withLock { $0.owner == [term, record.number, record.era] ? $0.revision : nil }
-    }
+    /// The records have all changes of versions through this revision. Nil if no pass in this scope has shown that.
+    func recordedRevision(in scope: [UInt64]) -> UInt64? { recorded.withLock { $0.scope == scope ? $0.revision : nil } }
 
-    func noteRecorded(through revision: UInt64, of record: BucketRecord, in term: UInt64?) {
-        recorded.withLock { $0 = ([term, record.number, record.era], revision) }
-    }
+    func noteRecorded(through revision: UInt64, in scope: [UInt64]) { recorded.withLock { $0 = (scope, revision) } }
 
     /// The revision at which this owner has last raised its claim for a record.
     func claimedRevision(of owner: [UInt64]) -> UInt64 { claimed.withLock { $0.owner == owner ? $0.revision : 0 } }
