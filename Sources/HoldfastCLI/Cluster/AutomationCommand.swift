@@ -63,8 +63,8 @@ struct AutomationCommand: AsyncParsableCommand {
     }
 
     fileprivate static let effects =
-        "No spare replaces a lost node, no slow leader hands over, and no token is suspended. Elections, renewals of "
-        + "certificates, backups and the repair of data go on."
+        "No spare or empty disk replaces a lost node, no slow leader hands over, and no token is suspended. Elections, "
+        + "renewals of certificates, backups and the repair of data go on."
 }
 
 extension GlobalOptions {
