@@ -118,7 +118,8 @@ indirect enum CredentialOrigin: Sendable {
         case .file: "a file"
         case .command(_, _, let file): "a command" + (file.map { " in the \($0) file" } ?? "")
         case .container: "the container's role"
-        case .webIdentity(let parameters, _), .role(let parameters, _): "the role \(parameters["RoleArn"] ?? "")"
+        case .webIdentity(let parameters, _): "the role \(parameters["RoleArn"] ?? "") through a web identity"
+        case .role(let parameters, let signer): "the role \(parameters["RoleArn"] ?? "") through \(signer.identity)"
         }
     }
 

@@ -277,6 +277,21 @@ def test_a_node_does_not_fall_from_one_file_of_its_profile_to_the_other(world, p
     same(identities(), {"first"}, "the identities are")
 
 
+def test_a_node_asks_for_its_role_with_no_other_keys_than_at_first(world, place, issuer):
+    issuer.seconds, credentials = 4, world.work / ".aws/credentials"
+    credentials.write_text(f"[base]\n{KEYS}aws_session_token = first\n")
+    (world.work / ".aws/config").write_text(
+        f"[profile prod]\nrole_arn = {ROLE}\nsource_profile = base\n[profile base]\n{KEYS}aws_session_token = other\n")
+    site = world.site(environment={"HOME": str(world.work), "AWS_PROFILE": "prod", "AWS_ENDPOINT_URL_STS": issuer.url})
+    site("bucket", "set", place.liar.url("models"), "--key", place.key)
+    credentials.write_text("")
+
+    def signers(): return {each.headers["x-amz-security-token"] for each in issuer.asked}
+    eventually("the role had expired", lambda: "other" in signers()
+               or "has changed from" in site("bucket", "check", status=None).text)
+    same(signers(), {"first"}, "the signers are")
+
+
 def test_the_bucket_renews_its_role_before_it_expires(world, place, issuer):
     issuer.seconds = 8
     site = world.site(environment=web_identity(world, issuer))
