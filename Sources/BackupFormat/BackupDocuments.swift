@@ -252,7 +252,7 @@ package struct StoredCopy: Sendable, Hashable {
 
     /// Whether the name has exactly the form of an object's or a piece's. A person's file may resemble them, such as
     /// `my-model.tar.001`.
-    var isOurs: Bool {
+    package var isOurs: Bool {
         let words = name.split(separator: "/").last?.split(separator: "-").map(String.init) ?? []
         guard UInt32(storedName.split(separator: ".").dropFirst().first ?? "") != nil else { return false }
         if name.hasPrefix("feed/") { return ArchivePiece(self) != nil && Hex.isDigits(words.last ?? "", count: 32) }

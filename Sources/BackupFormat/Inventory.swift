@@ -99,6 +99,7 @@ package struct NameSet: Sendable {
     package func contains(_ name: String) -> Bool { hashes.contains(name.hashValue) }
     func overlaps(_ other: NameSet) -> Bool { !hashes.isDisjoint(with: other.hashes) }
     package mutating func insert(_ name: String) { hashes.insert(name.hashValue) }
+    mutating func formUnion(_ other: NameSet) { hashes.formUnion(other.hashes) }
 
     /// Returns whether it had the name.
     mutating func remove(_ name: String) -> Bool { hashes.remove(name.hashValue) != nil }

@@ -24,7 +24,8 @@ extension Repository {
         manifest.kind = own.isEmpty || (kind == .differential && lastFull == nil) ? .full : kind
         var reuse = Reuse()
         // The first backup of a cluster shares what another cluster has stored, unless somebody asks for a full one.
-        if kind != .incremental { reuse.avoided = try await needs(of: catalog.backups.map(\.id)) }
+        if kind == .differential { reuse.avoided = try await needs(of: catalog.backups.map(\.id)) }
+        if kind == .full { reuse.avoided = try await unfitForFull(beside: catalog, rate: rate) }
         if own.isEmpty, !catalog.backups.isEmpty, kind == .incremental { manifest.kind = .incremental }
         if kind != .full, let base = kind == .differential ? lastFull : own.last {
             reuse.preferred = try await needs(of: [base.id])
@@ -53,7 +54,7 @@ extension Repository {
                     manifest.kind = .incremental
                 } else {
                     (earlier, sent) = (earlier + newer, nil)
-                    reuse.avoided = try await needs(of: earlier)
+                    reuse.avoided.formUnion(try await needs(of: newer))
                     continue
                 }
             }
@@ -74,6 +75,20 @@ extension Repository {
             "The backup began \(BackupLimits.startsMax) times, and the repository lost a part of it every time"
                 + (earlier.count > catalog.backups.count ? ", or other backups used its objects" : "")
                 + ". Check its server or disk.")
+    }
+
+    /// The objects that a full backup must not use. It is made by those who doubt the storage, so it takes only what no
+    /// backup needs, and what it has read and found whole.
+    private func unfitForFull(beside catalog: Catalog, rate: SendRate?) async throws(HoldfastError) -> NameSet {
+        let (needed, isComplete) = try await knownNeeds(of: catalog.backups.map(\.id) + catalog.unreadable)
+        let unfit = Mutex(needed)
+        let rest = try await inventory().all.lazy.filter { $0.isSound && $0.isOurs && !needed.contains($0.name) }
+        try await forEach(rest, window: BackupLimits.window) { [self] (copy) throws(HoldfastError) in
+            // A damaged backup may need any object.
+            if isComplete, try await isWhole(copy, rate: rate) { return }
+            unfit.withLock { $0.insert(copy.name) }
+        }
+        return unfit.withLock { $0 }
     }
 
     /// All backups but the `known` ones, if any of them needs an object of this layout.

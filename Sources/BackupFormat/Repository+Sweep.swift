@@ -117,16 +117,21 @@ extension Repository {
         }
         let found = Mutex<[String]>([])
         try await forEach(staying, window: BackupLimits.window) { [self] (copy) throws(HoldfastError) in
-            try await rate?.wait(for: Int(clamping: copy.bytes))
-            do throws(HoldfastError) {
-                if try await checkedBytes(of: copy, bytesMax: BackupLimits.largeBytesMax) != nil { return }
-            } catch {
-                // The listing did not say that the object is archived.
-                guard error.code == .preconditionFailed else { throw error }
-            }
-            found.withLock { $0 += leaving(beside: copy) }
+            if try await !isWhole(copy, rate: rate) { found.withLock { $0 += leaving(beside: copy) } }
         }
         return found.withLock { $0 }
+    }
+
+    /// Reads a copy. False if it is missing, damaged or archived.
+    func isWhole(_ copy: StoredCopy, rate: SendRate?) async throws(HoldfastError) -> Bool {
+        try await rate?.wait(for: Int(clamping: copy.bytes))
+        do throws(HoldfastError) {
+            return try await checkedBytes(of: copy, bytesMax: BackupLimits.largeBytesMax) != nil
+        } catch {
+            // Not every listing says that an object is archived.
+            guard error.code == .preconditionFailed else { throw error }
+            return false
+        }
     }
 
     /// Step 3: writes a record, and returns its name with the objects in it. A full store gets a shorter one.
@@ -183,6 +188,8 @@ extension Repository {
         /// With this, a needed object that is lost makes the other copies of its bytes needed.
         var inventory: Inventory?
         var names = NameSet()
+        /// False once a claim or a list was lost.
+        var isComplete = true
         /// The lists that were read. Most backups name the same ones.
         var lists: Set<String> = []
 
@@ -203,16 +210,20 @@ extension Repository {
     }
 
     /// All objects that these backups need, as far as their claims and lists can be read.
-    func needs(of runs: [String]) async throws(HoldfastError) -> NameSet {
+    func needs(of runs: [String]) async throws(HoldfastError) -> NameSet { try await knownNeeds(of: runs).names }
+
+    /// The same, and whether all claims and lists could be read.
+    func knownNeeds(of runs: [String]) async throws(HoldfastError) -> (names: NameSet, isComplete: Bool) {
         var needed = Needs()
         for run in runs {
             do throws(HoldfastError) {
                 try await add([run], finished: [], to: &needed)
             } catch {
                 guard error.code == .preconditionFailed else { throw error }
+                needed.isComplete = false
             }
         }
-        return needed.names
+        return (needed.names, needed.isComplete)
     }
 
     /// Adds what these runs need. Throws if one does not tell a sweep, because then nothing may be deleted.
@@ -221,6 +232,7 @@ extension Repository {
             do throws(HoldfastError) {
                 guard let claim = try await claim(of: run) else {
                     if finished.contains(run) { throw Vault.damaged("needs/" + run) }
+                    needed.isComplete = false
                     continue
                 }
                 needed.add(claim.objects + claim.lists.map(\.name).filter { !needed.lists.contains($0) })
@@ -232,10 +244,12 @@ extension Repository {
                         // An unfinished run finds out by itself that its list is gone. The failed read has listed anew.
                         let isGone = memory.withLock { $0.inventory.copies(like: list.name).isEmpty }
                         guard error.isDamage, !finished.contains(run), isGone || !needed.isForSweep else { throw error }
+                        needed.isComplete = false
                     }
                 }
             } catch {
                 guard error.isDamage else { throw error }
+                needed.isComplete = false
                 guard needed.isForSweep else { continue }
                 guard finished.contains(run) else {
                     throw HoldfastError(

@@ -116,11 +116,13 @@ struct Verification: Sendable {
         var parts: [String: [Part]] = [:]
         for backup in backups { parts[backup.id] = try await self.parts(of: backup, inventory) }
         var (isWhole, needed) = ([Part: Bool](), NameSet())
+        var hasLostNames = parts.count < backups.count
         // One list at a time: all of them may name millions of objects.
         func judge(correcting corrected: Set<String>) async throws(HoldfastError) {
             for part in Set(parts.values.joined()) {
                 let references = try await objects(of: part, inventory)
                 isWhole[part] = references != nil
+                if references == nil { hasLostNames = true }
                 for reference in references ?? [] where level > .metadata {
                     let copies = inventory.copies(like: reference.name)
                     if !copies.contains(where: { $0.isSound != corrected.contains($0.storedName) }) {
@@ -135,6 +137,10 @@ struct Verification: Sendable {
             }
         }
         try await judge(correcting: [])
+        // A lost list may have named any object. Without a marker, the next backup would rely on a damaged one.
+        if hasLostNames, level >= .sample {
+            for copy in inventory.all where copy.isOurs { needed.insert(StoredCopy.content(of: copy.name)) }
+        }
         var cursor: String?
         if level >= .sample {
             let corrected: Set<String>

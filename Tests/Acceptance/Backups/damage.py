@@ -344,3 +344,47 @@ def test_forgetting_a_backup_keeps_the_only_good_copy(world, history):
         same(len(place.names("damaged/")), 1, "the markers are")
     world("backup", "forget", older, *place.options)
     world.restores(place, site.state)
+
+
+def flip_bits(place, names):
+    for name in names:
+        data = bytearray(place.read(name))
+        data[-20] ^= 1
+        place.write(name, bytes(data))
+
+
+def copies_of_the_model(place): return [name for name in place.names("objects/") if 290_000 < len(place.read(name)) < 310_000]
+
+
+@pytest.mark.parametrize("lost", ["claim", "manifest", "list"])
+@pytest.mark.parametrize("is_chunk_damaged", [False, True])
+def test_a_full_backup_relies_on_nothing_of_a_damaged_backup(world, lost, is_chunk_damaged):
+    """Without its manifest, a backup looks like an interrupted one. So its whole objects may be used again."""
+    site, place = world.site(), world.bucket()
+    site.publish("m@1", files=1, size=300_000)
+    old = site.back_up(*place.options)["id"]
+    chunks = copies_of_the_model(place)
+    if lost == "claim":
+        flip_bits(place, [f"needs/{old}"])
+    elif lost == "manifest":
+        place.write(f"backups/{old}", None)
+    else:
+        # Only the first backup claims the chunks themselves. The next one claims their list.
+        site.write("key")
+        site.back_up(*place.options)
+        world("backup", "forget", old, *place.options)
+        flip_bits(place, set(place.names("objects/")) - set(chunks))
+    flip_bits(place, chunks * is_chunk_damaged)
+    full = site.back_up(*place.options, "--kind", "full")
+    same(len(copies_of_the_model(place)), 1 if lost == "manifest" and not is_chunk_damaged else 2, "the number of copies is")
+    world.restores(place, site.state, full["id"])
+
+
+def test_one_verification_finds_the_damage_below_a_lost_table_of_contents(world):
+    """So the backup that it advises can be restored."""
+    site, place = world.site(), world.bucket()
+    site.publish("m@1", files=1, size=300_000)
+    site.back_up(*place.options)
+    flip_bits(place, place.names("objects/"))
+    world("backup", "verify", "--level", "all", *place.options, status=1, says="the next backup repairs")
+    world.restores(place, site.state, site.back_up(*place.options)["id"])
