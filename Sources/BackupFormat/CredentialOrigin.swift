@@ -70,6 +70,7 @@ indirect enum CredentialOrigin: Sendable {
     /// - Parameter earlier: the profiles whose `source_profile` has led here.
     private init(_ profile: AWSProfile, in environment: S3Environment, after earlier: [String]) throws(Refusal) {
         func wrong(_ text: String) -> Refusal { Refusal(.invalidArgument, "The AWS profile '\(profile.name)' \(text)") }
+        func file(_ kind: String) -> String { "the \(kind) file, under '\(profile.name)'" }
         let advice = "Set \(Self.commandVariable) to 'aws configure export-credentials'."
         let keys = profile.keys.credentialsFile ?? profile.keys.configFile
         // A source profile uses its keys rather than its role. So it can be its own source.
@@ -99,9 +100,9 @@ indirect enum CredentialOrigin: Sendable {
             throw wrong("has web_identity_token_file, but no role_arn.")
         } else if let line = profile["credential_process"], profile.keys.credentialsFile == nil {
             let source = "The credential_process of the AWS profile '\(profile.name)'"
-            self = .command(line, source: source, file: profile.fileOfProcess)
+            self = .command(line, source: source, file: file(profile.fileOfProcess))
         } else if let keys {
-            self = .keys(keys, file: profile.keys.credentialsFile == nil ? "config" : "credentials")
+            self = .keys(keys, file: file(profile.keys.credentialsFile == nil ? "config" : "credentials"))
         } else {
             throw wrong("has no credentials. Add some, or unset \(Self.profileVariable).")
         }
@@ -111,12 +112,12 @@ indirect enum CredentialOrigin: Sendable {
         ["RoleArn": role, "RoleSessionName": session ?? "holdfast-\(WallClock.milliseconds)"]
     }
 
-    /// Says whose credentials these are, as far as the settings show that. Of keys and commands, only the file counts.
+    /// Says whose credentials these are, as far as the settings show that. Of keys and commands, only their place counts.
     var identity: String {
         switch self {
-        case .keys(_, let file): "keys in the \(file) file"
+        case .keys(_, let file): "keys in \(file)"
         case .file: "a file"
-        case .command(_, _, let file): "a command" + (file.map { " in the \($0) file" } ?? "")
+        case .command(_, _, let file): "a command" + (file.map { " in \($0)" } ?? "")
         case .container: "the container's role"
         case .webIdentity(let parameters, _): "the role \(parameters["RoleArn"] ?? "") through a web identity"
         case .role(let parameters, let signer): "the role \(parameters["RoleArn"] ?? "") through \(signer.identity)"
