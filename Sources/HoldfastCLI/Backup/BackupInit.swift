@@ -105,7 +105,7 @@ struct BackupInit: AsyncParsableCommand {
 
     private func start(of schedule: BackupSchedule) -> String {
         if case .local? = try? global.place() {
-            return "Only a running node follows the schedule. Make a backup with: holdfast backup run"
+            return BackupScheduleCommand.needsNode
         }
         return schedule.isPaused
             ? "The schedule is paused. Start it with: holdfast backup schedule resume"

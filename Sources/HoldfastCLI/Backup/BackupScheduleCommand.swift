@@ -12,10 +12,14 @@ struct BackupScheduleCommand: ParsableCommand {
             """,
         subcommands: [Change.self, Show.self, Pause.self, Resume.self, Remove.self])
 
-    /// Warns that nothing follows the schedule of a `--local` store.
+    /// What to say about the schedule of a `--local` store. In a pod, a node does run on that directory.
+    static let needsNode =
+        "Only a running node follows the schedule. If none runs on this directory, make backups with: holdfast backup run"
+
+    /// Warns that perhaps nothing follows the schedule of a `--local` store.
     fileprivate static func warnIfLocal(_ global: GlobalOptions) throws {
         guard case .local = try global.place() else { return }
-        StandardError.text("Warning: Only a running node follows the schedule. Make a backup with: holdfast backup run")
+        StandardError.text("Warning: \(needsNode)")
     }
 
     /// Prints a repository with its schedule.
