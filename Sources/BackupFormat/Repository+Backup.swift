@@ -24,8 +24,7 @@ extension Repository {
         manifest.kind = own.isEmpty || (kind == .differential && lastFull == nil) ? .full : kind
         var reuse = Reuse()
         // The first backup of a cluster shares what another cluster has stored, unless somebody asks for a full one.
-        if kind == .differential { reuse.avoided = try await needs(of: catalog.backups.map(\.id)) }
-        if kind == .full { reuse.avoided = try await unfitForFull(beside: catalog, rate: rate) }
+        if kind != .incremental { reuse.avoided = try await unfit(beside: catalog, rate: rate) }
         if own.isEmpty, !catalog.backups.isEmpty, kind == .incremental { manifest.kind = .incremental }
         if kind != .full, let base = kind == .differential ? lastFull : own.last {
             reuse.preferred = try await needs(of: [base.id])
@@ -77,9 +76,9 @@ extension Repository {
                 + ". Check its server or disk.")
     }
 
-    /// The objects that a full backup must not use. It is made by those who doubt the storage, so it takes only what no
-    /// backup needs, and what it has read and found whole.
-    private func unfitForFull(beside catalog: Catalog, rate: SendRate?) async throws(HoldfastError) -> NameSet {
+    /// The objects that a full or differential backup avoids. It may be made because somebody doubts the storage. So it
+    /// takes only what no backup needs, and what it has read and found whole.
+    private func unfit(beside catalog: Catalog, rate: SendRate?) async throws(HoldfastError) -> NameSet {
         let (needed, isComplete) = try await knownNeeds(of: catalog.backups.map(\.id) + catalog.unreadable)
         let unfit = Mutex(needed)
         let rest = try await inventory().all.lazy.filter { $0.isSound && $0.isOurs && !needed.contains($0.name) }

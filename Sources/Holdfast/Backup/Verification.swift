@@ -35,6 +35,11 @@ struct Verification: Sendable {
         if let cluster { catalog = try await cluster.compared(catalog) }
         var backups = owner.map(catalog.backups(of:)) ?? []
         if backups.isEmpty { backups = catalog.backups }
+        if level >= .sample, id.map(catalog.unreadable.contains) ?? (backups.isEmpty && !catalog.unreadable.isEmpty) {
+            // There is no backup to judge, but damaged objects still need their markers.
+            var unjudged = BackupVerdict(level: min(level, .all))
+            _ = try await check([], in: catalog, &unjudged)
+        }
         if let id { backups = [try catalog.backup(id)] }
         if backups.isEmpty { _ = try catalog.candidates(owner: owner) }
         var verdict = BackupVerdict(level: level)
@@ -116,7 +121,7 @@ struct Verification: Sendable {
         var parts: [String: [Part]] = [:]
         for backup in backups { parts[backup.id] = try await self.parts(of: backup, inventory) }
         var (isWhole, needed) = ([Part: Bool](), NameSet())
-        var hasLostNames = parts.count < backups.count
+        var hasLostNames = parts.count < backups.count || !catalog.unreadable.isEmpty
         // One list at a time: all of them may name millions of objects.
         func judge(correcting corrected: Set<String>) async throws(HoldfastError) {
             for part in Set(parts.values.joined()) {
@@ -137,7 +142,7 @@ struct Verification: Sendable {
             }
         }
         try await judge(correcting: [])
-        // A lost list may have named any object. Without a marker, the next backup would rely on a damaged one.
+        // A lost manifest or list may have named any object. Without a marker, the next backup would rely on a damaged one.
         if hasLostNames, level >= .sample {
             for copy in inventory.all where copy.isOurs { needed.insert(StoredCopy.content(of: copy.name)) }
         }

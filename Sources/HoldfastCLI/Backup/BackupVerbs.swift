@@ -175,6 +175,9 @@ struct BackupVerify: AsyncParsableCommand {
         if verdict.hasFoundDamage {
             lines.append(
                 "If the repository lacks parts that the cluster has, the next backup repairs them: holdfast backup run")
+            if !verdict.failed.isEmpty {
+                lines.append("Then verify again. If a backup is still damaged, remove it: holdfast backup forget ID")
+            }
         }
         return lines
     }

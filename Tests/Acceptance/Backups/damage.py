@@ -380,11 +380,25 @@ def test_a_full_backup_relies_on_nothing_of_a_damaged_backup(world, lost, is_chu
     world.restores(place, site.state, full["id"])
 
 
-def test_one_verification_finds_the_damage_below_a_lost_table_of_contents(world):
-    """So the backup that it advises can be restored."""
+@pytest.mark.parametrize("lost", ["needs", "backups"])
+def test_a_differential_backup_relies_on_nothing_of_a_damaged_incremental_one(world, lost):
     site, place = world.site(), world.bucket()
-    site.publish("m@1", files=1, size=300_000)
+    site.write("key")
     site.back_up(*place.options)
-    flip_bits(place, place.names("objects/"))
-    world("backup", "verify", "--level", "all", *place.options, status=1, says="the next backup repairs")
+    site.publish("m@1", files=1, size=300_000)
+    flip_bits(place, [f"{lost}/{site.back_up(*place.options)['id']}", *copies_of_the_model(place)])
+    world.restores(place, site.state, site.back_up(*place.options, "--kind", "differential")["id"])
+
+
+@pytest.mark.parametrize("lost", ["table", "manifest", "only manifest"])
+def test_one_verification_finds_the_damage_below_what_is_lost(world, lost):
+    """So the next backup can be restored."""
+    site, place = world.site(), world.bucket()
+    site.write("key")
+    if lost == "manifest":
+        site.back_up(*place.options)
+    site.publish("m@1", files=1, size=300_000)
+    old = site.back_up(*place.options)["id"]
+    flip_bits(place, place.names("objects/") if lost == "table" else [f"backups/{old}", *copies_of_the_model(place)])
+    world("backup", "verify", "--level", "all", *place.options, status="failure")
     world.restores(place, site.state, site.back_up(*place.options)["id"])
