@@ -30,10 +30,11 @@ package struct Catalog: Sendable {
 
     /// The backup whose ID is or begins with this word.
     package func backup(_ word: String) throws(HoldfastError) -> BackupManifest {
-        let found = backups.filter { $0.id == word || (word.count >= 4 && $0.id.hasPrefix(word)) }
+        func isMeant(_ id: String) -> Bool { id == word || (word.count >= 4 && id.hasPrefix(word)) }
+        let found = backups.filter { isMeant($0.id) }
         if found.count == 1 { return found[0] }
-        if unreadable.contains(word) {
-            throw HoldfastError(.corrupted, "Backup \(word) is damaged. Choose another one from: holdfast backup list")
+        if found.isEmpty, let id = unreadable.first(where: isMeant) {
+            throw HoldfastError(.corrupted, "Backup \(id) is damaged. Choose another one from: holdfast backup list")
         }
         throw HoldfastError(
             .notFound,

@@ -83,8 +83,13 @@ extension Repository {
         let unfit = Mutex(needed)
         let rest = try await inventory().all.lazy.filter { $0.isSound && $0.isOurs && !needed.contains($0.name) }
         try await forEach(rest, window: BackupLimits.window) { [self] (copy) throws(HoldfastError) in
-            // A damaged backup may need any object.
-            if isComplete, try await isWhole(copy, rate: rate) { return }
+            do throws(HoldfastError) {
+                // A damaged backup may need any object.
+                if isComplete, try await isWhole(copy, rate: rate) { return }
+            } catch {
+                // The read only saves an upload. If the whole store fails, that upload reports it.
+                if Task.isCancelled { throw error }
+            }
             unfit.withLock { $0.insert(copy.name) }
         }
         return unfit.withLock { $0 }

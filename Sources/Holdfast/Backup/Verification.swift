@@ -35,7 +35,7 @@ struct Verification: Sendable {
         if let cluster { catalog = try await cluster.compared(catalog) }
         var backups = owner.map(catalog.backups(of:)) ?? []
         if backups.isEmpty { backups = catalog.backups }
-        if level >= .sample, id.map(catalog.unreadable.contains) ?? (backups.isEmpty && !catalog.unreadable.isEmpty) {
+        if level >= .sample, catalog.unreadable.contains(where: { id.map($0.hasPrefix) ?? backups.isEmpty }) {
             // There is no backup to judge, but damaged objects still need their markers.
             var unjudged = BackupVerdict(level: min(level, .all))
             _ = try await check([], in: catalog, &unjudged)

@@ -176,7 +176,9 @@ struct BackupVerify: AsyncParsableCommand {
             lines.append(
                 "If the repository lacks parts that the cluster has, the next backup repairs them: holdfast backup run")
             if !verdict.failed.isEmpty {
-                lines.append("Then verify again. If a backup is still damaged, remove it: holdfast backup forget ID")
+                lines.append(
+                    "A backup that stays damaged may still have the only copy of some data. "
+                        + "'backup restore --allow-missing' brings back its whole parts.")
             }
         }
         return lines

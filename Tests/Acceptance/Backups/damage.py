@@ -402,3 +402,15 @@ def test_one_verification_finds_the_damage_below_what_is_lost(world, lost):
     flip_bits(place, place.names("objects/") if lost == "table" else [f"backups/{old}", *copies_of_the_model(place)])
     world("backup", "verify", "--level", "all", *place.options, status="failure")
     world.restores(place, site.state, site.back_up(*place.options)["id"])
+
+
+def test_a_leftover_that_cannot_be_read_does_not_stop_a_full_backup(world):
+    site, place = world.site(), world.bucket()
+    site.publish("m@1", files=1, size=300_000)
+    place.write(f"backups/{site.back_up(*place.options)['id']}", None)
+    leftover, = copies_of_the_model(place)
+    place.liar.hook = lambda request: "denied" if place.asks(request, "GET", leftover) else None
+    full = site.back_up(*place.options, "--kind", "full")
+    place.liar.hook = None
+    same(len(copies_of_the_model(place)), 2, "the number of copies is")
+    world.restores(place, site.state, full["id"])
