@@ -48,8 +48,12 @@ extension Repository {
                     + "may delete, with --repository URL --key FILE.")
         }
         try await forget([id])
-        let deleted = try await sweep(isDead: catalog.isDead(at: WallClock.milliseconds))
-        return vault.keepsVersions ? 0 : deleted
+        do throws(HoldfastError) {
+            let deleted = try await sweep(isDead: catalog.isDead(at: WallClock.milliseconds))
+            return vault.keepsVersions ? 0 : deleted
+        } catch {
+            throw HoldfastError(error.code, "Backup \(id) is forgotten. \(error.message)", details: error.details)
+        }
     }
 
     /// Deletes what no claim names, and returns its bytes.

@@ -390,7 +390,7 @@ def test_a_differential_backup_relies_on_nothing_of_a_damaged_incremental_one(wo
     world.restores(place, site.state, site.back_up(*place.options, "--kind", "differential")["id"])
 
 
-@pytest.mark.parametrize("lost", ["table", "manifest", "only manifest"])
+@pytest.mark.parametrize("lost", ["table", "manifest", "only manifest", "short ID"])
 def test_one_verification_finds_the_damage_below_what_is_lost(world, lost):
     """So the next backup can be restored."""
     site, place = world.site(), world.bucket()
@@ -400,7 +400,8 @@ def test_one_verification_finds_the_damage_below_what_is_lost(world, lost):
     site.publish("m@1", files=1, size=300_000)
     old = site.back_up(*place.options)["id"]
     flip_bits(place, place.names("objects/") if lost == "table" else [f"backups/{old}", *copies_of_the_model(place)])
-    world("backup", "verify", "--level", "all", *place.options, status="failure")
+    named = [old[:6]] * (lost == "short ID")
+    world("backup", "verify", *named, "--level", "all", *place.options, status=1, says="damaged" * bool(named))
     world.restores(place, site.state, site.back_up(*place.options)["id"])
 
 
@@ -414,3 +415,13 @@ def test_a_leftover_that_cannot_be_read_does_not_stop_a_full_backup(world):
     place.liar.hook = None
     same(len(copies_of_the_model(place)), 2, "the number of copies is")
     world.restores(place, site.state, full["id"])
+
+
+def test_a_forget_whose_sweep_fails_says_that_the_backup_is_gone(world):
+    site, place = world.site(), world.bucket()
+    site.write("key")
+    old = site.back_up(*place.options)["id"]
+    site.write("other")
+    flip_bits(place, [f"needs/{site.back_up(*place.options)['id']}"])
+    world("backup", "forget", old, *place.options, status=1, says=f"{old} is forgotten")
+    expect(old not in world.listed(place), "the backup is still listed")
