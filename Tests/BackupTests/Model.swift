@@ -56,6 +56,8 @@ struct Model: Sendable {
         var runs = 0
         /// What it is still to write or delete.
         var left = 0
+        /// Whether a backup has found no other one, and so counts as full.
+        var isFirst = false
     }
 
     /// The record of a sweep. It exists unless it is empty.
@@ -156,7 +158,8 @@ struct Model: Sendable {
         var (sum, place) = (Self.mix(storeFingerprint, promised), 0)
         while place < programs.count {
             let own = programs[place]
-            sum = Self.mix(sum, own.place | own.starts << 5 | own.runs << 8 | own.objects << 20 | own.left << 40)
+            let stage = own.place | own.starts << 5 | (own.isFirst ? 1 << 7 : 0)
+            sum = Self.mix(sum, stage | own.runs << 8 | own.objects << 20 | own.left << 40)
             place += 1
         }
         return sum
@@ -169,11 +172,13 @@ struct Model: Sendable {
         var reused: Int { needs[run] & ~own.left }
         // The model ends a backup after its second start, as a crash would.
         func startAgain(releases: Bool) {
-            own = Program(place: own.starts == 0 ? 0 : Program.ended, starts: 1, runs: releases ? 1 << run : 0)
+            let place = own.starts == 0 ? 0 : Program.ended
+            own = Program(place: place, starts: 1, runs: releases ? 1 << run : 0, isFirst: own.isFirst)
         }
         switch own.place {
         case 1:
             own.objects = doomed
+            if own.starts == 0, flaws.isEmpty { own.isFirst = manifests & claims == 0 }
             return (own.starts == 0 ? ["list backups", "list needs"] : []) + ["list deleting"]
         case 2:
             choose(for: run, among: Self.names(objects) & ~own.objects, &own)
@@ -202,6 +207,9 @@ struct Model: Sendable {
         case 9 where !has(.noListingAfterUploads):
             if needs[run] & ~Self.names(objects) != 0 { startAgain(releases: true) }
             return ["list objects"]
+        case 10 where own.isFirst:
+            own.isFirst = needed(by: manifests & claims & ~(0b11 << firstRun)) & needs[run] == 0
+            return ["list backups", "list needs"]
         case 12 where !has(.noLastLook):
             if (records.0.runs | records.1.runs) & 1 << run != 0 { startAgain(releases: false) }
             return ["list deleting"]
