@@ -112,7 +112,7 @@ indirect enum CredentialOrigin: Sendable {
         ["RoleArn": role, "RoleSessionName": session ?? "holdfast-\(WallClock.milliseconds)"]
     }
 
-    /// Says whose credentials these are, as far as the settings show that. Of keys and commands, only their place counts.
+    /// Names the owner of the credentials. Keys and commands may change, so their file and profile name the owner.
     var identity: String {
         switch self {
         case .keys(_, let file): "keys in \(file)"

@@ -47,7 +47,7 @@ extension Repository {
                 sent = nil
                 continue
             }
-            // An unfinished run may be alive. If it has ended meanwhile, the two backups may have only one copy.
+            // Another backup may have finished meanwhile. A full backup must not share objects with it.
             if manifest.kind == .full, let newer = try await backups(sharing: layout, beyond: earlier + runs) {
                 if kind == .incremental {
                     manifest.kind = .incremental
@@ -60,7 +60,7 @@ extension Repository {
             (manifest.contents, manifest.bytes, manifest.sentBytes) = (layout.contents, bytes, progress.now.bytes)
             manifest.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
             guard try await finish(manifest) else { continue }
-            // Step 9. Retention and proofs may rely on a manifest at once, so this run cannot take it back.
+            // Step 9. The backup stays even if this check fails, because retention may already rely on it.
             guard kind == .full, try await backups(sharing: layout, beyond: earlier + runs) != nil else {
                 return manifest
             }
@@ -95,7 +95,7 @@ extension Repository {
         return unfit.withLock { $0 }
     }
 
-    /// All backups but the `known` ones, if any of them needs an object of this layout.
+    /// Returns the backups that are not in `known`. Returns nil if none of them shares an object with this layout.
     private func backups(sharing layout: BackupLayout, beyond known: [String]) async throws(HoldfastError) -> [String]?
     {
         let newer = Array(Set(try await listed()).subtracting(known))

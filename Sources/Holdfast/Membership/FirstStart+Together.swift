@@ -130,7 +130,7 @@ extension FirstStart {
         return old
     }
 
-    /// Asks a quorum, because the node that answers may have missed the pause.
+    /// Whether automation is paused. A quorum must confirm the answer, because one node may have missed the pause.
     private func isPaused(_ cluster: Store, _ report: MembershipReport) async throws(HoldfastError) -> Bool {
         do throws(HoldfastError) {
             return try await cluster.router.call(AutomationRequests.status, Nothing(), deadline: cluster.deadline)

@@ -168,7 +168,7 @@ extension BucketKeeper {
     /// Whether the leader has found a record that it has not brought up to date yet.
     package var hasOutdatedRecords: Bool { writers.hasOutdatedRecords }
 
-    /// The leader has compared all records with the rows of this revision. Nil until it has done so.
+    /// The revision at which the leader last compared all records with the rows. It is nil before the first comparison.
     package var recordedRevision: UInt64? {
         node.state.bucket.flatMap { writers.recordedRevision(in: comparisonScope($0)) }
     }
