@@ -44,7 +44,7 @@ extension BackupLocation {
 
     /// The store for a bucket. Without credentials of the location, it gets and renews those of this process.
     ///
-    /// - Parameter warn: gets a message if a renewal fails while the old credentials still work.
+    /// - Parameter warn: is called when a renewal fails but the old credentials are still valid.
     package func store(
         in bucket: S3Address, threads: BackupThreads, isAwaited: Bool = false,
         warn: @escaping @Sendable (String) -> Void

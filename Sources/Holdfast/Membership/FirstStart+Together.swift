@@ -41,8 +41,8 @@ extension FirstStart {
         }
     }
 
-    /// How many unfinished joins in a row a node removes by itself. Each removal makes a new authority. Without this
-    /// limit, a restart loop would make all tokens invalid.
+    /// How many unfinished joins in a row a node removes by itself. Each removal makes a new certificate authority.
+    /// Tokens stop working after about 25 new authorities, so a restart loop must not remove joins for ever.
     private static let lostJoinsMax = 5
 
     /// The secret in `secretFile`; nil if there is no such setting, or the file was deleted.

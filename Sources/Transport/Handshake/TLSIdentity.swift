@@ -21,8 +21,8 @@ package final class TLSIdentity: Sendable {
     /// Shows `chain` on all later connections; open ones stay open. Everything is DER, and the first certificate belongs
     /// to `key`. May be called from any thread.
     ///
-    /// - Parameter dialled: the chain for connections that this process dials; by default `chain`. The process cuts
-    ///   that chain at `TransportLimits.diallerChainBytesMax`.
+    /// - Parameter dialled: the certificate chain for outgoing connections. The default is `chain`.
+    ///   The process sends at most `TransportLimits.diallerChainBytesMax` bytes of it.
     package func replace(chain: [[UInt8]], dialled: [[UInt8]]? = nil, key: [UInt8]) throws(TransportError) {
         var bytes = 0
         let fitting = (dialled ?? chain).prefix {
