@@ -181,8 +181,8 @@ extension FirstStart {
             case .foreign:
                 throw HoldfastError(
                     .incompatible,
-                    "The cluster at \(other) was not made from this secret, or has removed too many nodes since. "
-                        + "Correct the secret, or start this node with --join-token TOKEN. To make a token, type: "
+                    "The cluster at \(other) was not made from this secret, or the secret has expired after many removals "
+                        + "of nodes. Correct the secret, or start this node with --join-token TOKEN. To make a token, type: "
                         + "holdfast access token create --join --endpoint \(other)")
             }
         }

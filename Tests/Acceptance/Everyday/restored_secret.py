@@ -118,7 +118,7 @@ def test_a_first_member_that_has_lost_its_disk_does_not_found_again(world):
             node.start(world.program, arguments=["--listen", node.endpoint, "--secret-file", site.work / "secret",
                                                  "--join", site.endpoints])
         eventually("the second node chose", lambda: any(
-            text in second.log.read_text() for text in ("takes its place", "All first members are new")))
+            text in second.log.read_text() for text in ("asks to join", "All first members are new")))
         expect("All first members are new" not in second.log.read_text(), "the second node has founded again")
     finally:
         for node in site.nodes:

@@ -281,7 +281,7 @@ def try_kubernetes(world, image):
     eventually("they waited only for the third", lambda: all(alone in pod.main.log.read_text() for pod in empty))
     nodes.start(0, 40)
     nodes.publish()
-    eventually("they tried to join", lambda: all(pod.main.said("takes its place") for pod in empty))
+    eventually("they tried to join", lambda: all(pod.main.said("asks to join") for pod in empty))
     expect(not any((pod.volumes["data"] / "identity").exists() for pod in empty), "an empty pod has made a cluster")
     for pod in nodes.pods.values():
         pod.main.kill()
