@@ -5,7 +5,7 @@ import shutil
 from harness.checks import expect, same
 from harness.conditions import condition
 from harness.copies import UNNEEDED
-from harness.homes import QUICK, stored
+from harness.homes import QUICK, status, stored
 from harness.pairs import await_standby
 from harness.waits import eventually
 
@@ -86,9 +86,12 @@ def test_the_damaged_record_of_a_deleted_version_is_named(world):
     site("model", "delete", "m@1")
     site("bucket", "check", status=1, says=name.removeprefix(home.prefix))
     condition(site, "bucket-unavailable")
-    home.store(site, "other@1")
+    site.publish("other@1")
+    records_say(home, "listed", "listed")
+    expect(status(site)["waitingBytes"], "the status does not count the deletion that lacks its record")
     home.liar.change({name: None})
     site("bucket", "check")
+    stored(site)
     imports(world, home, "m@1")
 
 
