@@ -51,6 +51,8 @@ SETTINGS = {
     "replaceAfterMilliseconds": "90s", "replaceGapMilliseconds": "1s",
     # The cache is smaller than the models, so that reads reach the bucket.
     "cacheBytes": 2 * MEGABYTE, "bucketDelayMilliseconds": "2s",
+    # The default cache of rows would fill for hours, and that growth would hide a leak.
+    "rowCacheBytes": MEGABYTE,
     "bucketGraceMilliseconds": "30s", "bucketGraceMillisecondsMax": "30s",
     "sweepMilliseconds": "10s", "historyMilliseconds": "2m", "auditMilliseconds": "2m", "uploadIdleMilliseconds": "2m",
     "scrubMilliseconds": "5m"}
