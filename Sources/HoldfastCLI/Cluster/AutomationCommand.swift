@@ -64,7 +64,8 @@ struct AutomationCommand: AsyncParsableCommand {
 
     fileprivate static let effects =
         "No spare or empty disk replaces a lost node, no slow leader hands over, and no token is suspended. Elections, "
-        + "renewals of certificates, backups and the repair of data go on."
+        + "renewals of certificates, backups and the repair of data go on. So does the replacement by an empty disk "
+        + "that has already joined."
 }
 
 extension GlobalOptions {
