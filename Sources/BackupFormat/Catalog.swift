@@ -28,12 +28,21 @@ package struct Catalog: Sendable {
 
     package func backups(of owner: Lineage) -> [BackupManifest] { backups.filter { $0.timeline.owner == owner } }
 
+    private func ids(like word: String) -> [String] {
+        (backups.map(\.id) + unreadable).filter { $0 == word || (word.count >= 4 && $0.hasPrefix(word)) }
+    }
+
+    /// The whole ID, if this word names exactly one backup and its manifest is damaged.
+    func unreadableBackup(_ word: String) -> String? {
+        let found = ids(like: word)
+        return unreadable.first { [$0] == found }
+    }
+
     /// The backup whose ID is or begins with this word.
     package func backup(_ word: String) throws(HoldfastError) -> BackupManifest {
-        func isMeant(_ id: String) -> Bool { id == word || (word.count >= 4 && id.hasPrefix(word)) }
-        let found = backups.filter { isMeant($0.id) }
-        if found.count == 1 { return found[0] }
-        if found.isEmpty, let id = unreadable.first(where: isMeant) {
+        let found = ids(like: word)
+        if let backup = backups.first(where: { [$0.id] == found }) { return backup }
+        if let id = unreadableBackup(word) {
             throw HoldfastError(.corrupted, "Backup \(id) is damaged. Choose another one from: holdfast backup list")
         }
         throw HoldfastError(

@@ -61,7 +61,8 @@ extension Repository {
             manifest.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
             guard try await finish(manifest) else { continue }
             // Step 9. The backup stays even if this check fails, because retention may already rely on it.
-            guard kind == .full, try await backups(sharing: layout, beyond: earlier + runs) != nil else {
+            let promisesOwnCopy = kind != .incremental && manifest.kind == .full
+            guard promisesOwnCopy, try await backups(sharing: layout, beyond: earlier + runs) != nil else {
                 return manifest
             }
             throw HoldfastError(
@@ -79,9 +80,10 @@ extension Repository {
     /// The objects that a full or differential backup avoids. It may be made because somebody doubts the storage. So it
     /// takes only what no backup needs, and what it has read and found whole.
     private func unfit(beside catalog: Catalog, rate: SendRate?) async throws(HoldfastError) -> NameSet {
-        let (needed, isComplete) = try await knownNeeds(of: catalog.backups.map(\.id) + catalog.unreadable)
+        let (present, runs) = (try await inventory(), catalog.backups.map(\.id) + catalog.unreadable)
+        let (needed, isComplete) = try await knownNeeds(of: runs, among: present)
         let unfit = Mutex(needed)
-        let rest = try await inventory().all.lazy.filter { $0.isSound && $0.isOurs && !needed.contains($0.name) }
+        let rest = present.all.lazy.filter { $0.isSound && $0.isOurs && !needed.contains($0.name) }
         try await forEach(rest, window: BackupLimits.window) { [self] (copy) throws(HoldfastError) in
             do throws(HoldfastError) {
                 // A damaged backup may need any object.

@@ -20,8 +20,9 @@ extension Repository {
     /// - Parameter owner: only its backups may go; nil for a caller who has the key.
     package func forget(_ word: String, as owner: Lineage?) async throws(HoldfastError) -> UInt64 {
         let catalog = try await catalog()
-        var id = word
-        if catalog.unreadable.contains(word) {
+        let id: String
+        if let damaged = catalog.unreadableBackup(word) {
+            id = damaged
             try catalog.requireDocuments(toForget: [])
         } else {
             let backup = try catalog.backup(word)
@@ -217,8 +218,12 @@ extension Repository {
     func needs(of runs: [String]) async throws(HoldfastError) -> NameSet { try await knownNeeds(of: runs).names }
 
     /// The same, and whether all claims and lists could be read.
-    func knownNeeds(of runs: [String]) async throws(HoldfastError) -> (names: NameSet, isComplete: Bool) {
-        var needed = Needs()
+    ///
+    /// - Parameter inventory: with it, the other copies of a lost or damaged object count as needed too.
+    func knownNeeds(
+        of runs: [String], among inventory: Inventory? = nil
+    ) async throws(HoldfastError) -> (names: NameSet, isComplete: Bool) {
+        var needed = Needs(inventory: inventory)
         for run in runs {
             do throws(HoldfastError) {
                 try await add([run], finished: [], to: &needed)
@@ -265,8 +270,9 @@ extension Repository {
                 guard try await listed().contains(run) else { continue }
                 throw HoldfastError(
                     .corrupted,
-                    "Backup \(run) is damaged and no longer tells what it needs, so no space is freed. If that lasts, "
-                        + "make a new backup, and then remove this one: holdfast backup forget \(run)")
+                    "Backup \(run) is damaged and no longer tells what it needs, so no space is freed. It may have the "
+                        + "only copy of some data, so restore what you need from it. Then make a new backup, and remove "
+                        + "this one: holdfast backup forget \(run)")
             }
         }
     }

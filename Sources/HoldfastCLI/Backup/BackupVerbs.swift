@@ -178,7 +178,7 @@ struct BackupVerify: AsyncParsableCommand {
             if !verdict.failed.isEmpty {
                 lines.append(
                     "A backup that stays damaged may still have the only copy of some data. "
-                        + "'backup restore --allow-missing' brings back its whole parts.")
+                        + "If its manifest is whole, 'backup restore --allow-missing' brings back the undamaged parts.")
             }
         }
         return lines

@@ -380,6 +380,34 @@ def test_a_full_backup_relies_on_nothing_of_a_damaged_backup(world, lost, is_chu
     world.restores(place, site.state, full["id"])
 
 
+@pytest.mark.parametrize("harm", ["lost", "flipped"])
+def test_a_full_backup_does_not_use_the_copy_that_has_repaired_an_older_one(world, harm):
+    """The backup that has sent this copy is forgotten, so no claim names it."""
+    site, place = world.site(), world.bucket()
+    site.publish("m@1", files=1, size=300_000)
+    site.back_up(*place.options)
+    chunk, = copies_of_the_model(place)
+    if harm == "lost":
+        place.write(chunk, None)
+    else:
+        flip_bits(place, [chunk])
+    world("backup", "verify", "--level", "all", *place.options, status=1)
+    world("backup", "forget", site.back_up(*place.options)["id"], *place.options)
+    repair, = set(copies_of_the_model(place)) - {chunk}
+    full = site.back_up(*place.options, "--kind", "full")
+    flip_bits(place, [repair])
+    world.restores(place, site.state, full["id"])
+
+
+def test_a_backup_with_a_damaged_manifest_is_forgotten_by_its_short_id(world):
+    site, place = world.site(), world.bucket()
+    site.write("key")
+    old, new = (site.back_up(*place.options)["id"] for _ in range(2))
+    flip_bits(place, [f"backups/{old}"])
+    world("backup", "forget", old[:6], *place.options)
+    same(place.names("backups/"), [f"backups/{new}"], "the manifests are")
+
+
 @pytest.mark.parametrize("lost", ["needs", "backups"])
 def test_a_differential_backup_relies_on_nothing_of_a_damaged_incremental_one(world, lost):
     site, place = world.site(), world.bucket()

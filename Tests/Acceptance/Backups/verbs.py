@@ -91,7 +91,8 @@ def test_the_kinds_differ_only_in_what_they_send(world):
 
 
 @pytest.mark.parametrize(("kinds", "step", "outcome"), [
-    (("incremental", "full"), 6, "incremental"), (("full", "incremental"), 6, "full"), (("full", "full"), 7, None)])
+    (("incremental", "full"), 6, "incremental"), (("full", "incremental"), 6, "full"), (("full", "full"), 7, None),
+    (("differential", "full"), 7, None)])
 def test_a_full_backup_shares_no_object_with_one_that_overtakes_it(world, kinds, step, outcome):
     """The repository's first backup has sent everything, and waits at a step of BackupFormat.md while another one runs."""
     site, place = world.site(), world.bucket()
