@@ -65,7 +65,10 @@ struct CredentialReader {
         }
         guard status == 0 else {
             let how = status & 0x7f == 0 ? "status \(status >> 8)" : "signal \(status & 0x7f)"
-            throw Refusal(.permissionDenied, "\(source) has ended with \(how). A node's log has its messages.")
+            throw Refusal(
+                .permissionDenied,
+                "\(source) has ended with \(how). Its messages are on the standard error of the node or command that ran it."
+            )
         }
         return bytes
     }

@@ -182,7 +182,8 @@ extension FirstStart {
                 throw HoldfastError(
                     .incompatible,
                     "The cluster at \(other) was not made from this secret, or the secret has expired after many removals "
-                        + "of nodes. Correct the secret, or start this node with --join-token TOKEN. To make a token, type: "
+                        + "of nodes. If that node has data from before a restore, stop it. Otherwise correct the secret, or "
+                        + "start this node with --join-token TOKEN. To make a token, type: "
                         + "holdfast access token create --join --endpoint \(other)")
             }
         }

@@ -67,7 +67,11 @@ struct FirstStart: Sendable {
             return value
         } catch {
             await client.stop()
-            throw error
+            guard error.details["lineageBefore"] != nil else { throw error }
+            throw HoldfastError(
+                error.code,
+                "The cluster was recovered or restored while this node joined it. Stop every node that has data from "
+                    + "before that, and start this node again.", details: error.details)
         }
     }
 

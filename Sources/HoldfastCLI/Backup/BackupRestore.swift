@@ -157,7 +157,7 @@ struct BackupRestore: AsyncParsableCommand {
             "It began with backup \(result.backup.id)."
                 + (result.revision > 0
                     ? " Its last write is from \(Units.time(milliseconds: result.lastWriteMilliseconds))." : ""),
-        ] + home + SnapshotCommand.nextSteps(in: data) + [
+        ] + home + SnapshotCommand.nextSteps(in: data, secretFile: secretFile) + [
             "New revisions get much higher numbers, so that none is mistaken for a lost one.",
             "The new cluster makes no backups until you run backup init there, with --key.",
         ]

@@ -82,9 +82,14 @@ struct SnapshotCommand: ParsableCommand {
     }
 
     /// What to do with a directory that was restored.
-    static func nextSteps(in data: String) -> [String] {
-        [
-            "Start the new cluster:", "  " + Invitation.serve(data),
+    static func nextSteps(in data: String, secretFile: String?) -> [String] {
+        let others = secretFile.map {
+            [
+                "Start each other node with an empty directory, and name all nodes in --join:",
+                "  holdfast serve --data DIR --listen HOST --join HOST1,HOST2,HOST3 --secret-file \(Shell.word($0))",
+            ]
+        }
+        return ["Start the new cluster:", "  " + Invitation.serve(data)] + (others ?? []) + [
             "The new administrator's token is in \(data)/admin.token. Old tokens work again once their users "
                 + "have converted them with \(data)/ca.pem. See: holdfast access token convert --help",
             "If you revoked a token after this backup, revoke it again.",
@@ -218,7 +223,7 @@ struct SnapshotCommand: ParsableCommand {
                     at: file, directory: data, id: id, endpoint: listen, cluster: cluster, secret: secret)
             }
             SnapshotCommand.show("Restored \(file) into \(data).", file, summary, json: global.json)
-            if !global.json { Report.print(SnapshotCommand.nextSteps(in: data)) }
+            if !global.json { Report.print(SnapshotCommand.nextSteps(in: data, secretFile: secretFile)) }
             SnapshotCommand.warn(
                 summary.lackingModels,
                 "These versions are missing from the file. To pull them, push them again, or give the key of their bucket"

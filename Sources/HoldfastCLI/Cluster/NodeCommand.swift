@@ -146,8 +146,8 @@ struct NodeCommand: ParsableCommand {
             commandName: "secret",
             abstract: "Make the secret for a cluster's first members.",
             discussion: """
-                Only 'node format' needs it. Make a new one for each cluster. Whoever has the secret is an \
-                administrator of that cluster, so delete it when all first members are formatted.
+                'node format', 'serve' and the restores take it with --secret-file. Make a new one for each cluster. \
+                Whoever has the secret is an administrator of that cluster, so delete it when no empty node needs it.
 
                 Example:
                   holdfast node secret secret

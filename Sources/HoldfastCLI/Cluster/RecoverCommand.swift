@@ -88,6 +88,7 @@ struct RecoverVerb: AsyncParsableCommand {
             "Then start each other node with a new token and an empty directory:",
             "  holdfast access token create --join --local \(Shell.word(data))",
             "  holdfast serve --data DIR --join \(place) --join-token TOKEN",
+            "A node that has the cluster's --secret-file needs no token.",
             "If the cluster made backups, start them again:",
             "  holdfast backup schedule resume --local \(Shell.word(data))",
         ])

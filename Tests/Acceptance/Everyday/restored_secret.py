@@ -45,6 +45,24 @@ def test_empty_nodes_join_a_restored_cluster_by_its_secret(world, kind):
     same(site.pull("m@1"), site.state.models["m@1"], "without the restored node, the files are")
 
 
+def test_the_command_that_a_restore_prints_adds_nodes_by_the_secret(world):
+    site, secret = world.site(), world.path("secret")
+    secret.write_text(os.urandom(32).hex())
+    site.write("key")
+    site("snapshot", "save", "saved.hfs")
+    first, *others = [Node(number, port, world.path("pod")) for number, port in enumerate(free_ports(3), 1)]
+    world("snapshot", "restore", "saved.hfs", "--data", first.directory, "--listen", first.endpoint,
+          "--secret-file", secret, says=f"--listen HOST --join HOST1,HOST2,HOST3 --secret-file {secret}")
+    restored = Site.of_restored(world, first)
+    restored.nodes += others
+    for node in others:
+        node.start(world.program, arguments=["--listen", node.endpoint, "--join", restored.endpoints,
+                                             "--secret-file", secret])
+    eventually("all nodes voted", lambda: [
+        each["role"] in ("leader", "follower") for each in restored.status()["nodes"]] == [True] * 3)
+    restored.holds(site.state)
+
+
 def test_a_revoked_secret_is_refused_and_its_unfinished_restore_starts_no_cluster(world):
     site, secret, node = world.site(), world.path("secret"), Node(1, *free_ports(), world.path("first"))
     secret.write_text(os.urandom(32).hex())
