@@ -36,7 +36,7 @@ struct FirstStart: Sendable {
         if token == nil, let secret = try await readSecret() {
             let mayFound = !configuration.spare && note?.join.isEmpty != false
             if mayFound, let door = try await foundTogether(secret) { return door }
-            logger.notice("The cluster exists already, so this node asks to join it.")
+            logger.notice("This node starts no cluster of its own. It asks to join one.")
             token = secret.administratorToken
             // All nodes in `join` may be empty, while later members run.
             endpoints += doorway.callers.union(note?.join ?? []).subtracting(endpoints).sorted()
