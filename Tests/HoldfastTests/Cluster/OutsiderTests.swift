@@ -324,9 +324,14 @@ extension ClusterTests {
                 let wanted = TransportLimits.framePayloadBytesMax - 60
                 let encoded = command(1_000 + (wanted - command(1_000).count) / 2)
                 #expect((wanted - 2...wanted).contains(encoded.count))
-                let error = await refusal {
-                    _ = try await client.router.send(
-                        .command, ByteBuffer(bytes: encoded), to: .leader, deadline: .now() + .seconds(3))
+                // The rule is about the answer. On a busy machine, one attempt may end before 8 MiB have arrived.
+                var error: HoldfastError?
+                try await eventually("a node has answered") {
+                    error = await refusal {
+                        _ = try await client.router.send(
+                            .command, ByteBuffer(bytes: encoded), to: .leader, deadline: .now() + .seconds(3))
+                    }
+                    return error?.code != .deadlineExceeded
                 }
                 #expect(error?.code == .invalidArgument)
                 try await client.put("k", "w")
