@@ -324,7 +324,7 @@ extension ClusterTests {
                 let wanted = TransportLimits.framePayloadBytesMax - 60
                 let encoded = command(1_000 + (wanted - command(1_000).count) / 2)
                 #expect((wanted - 2...wanted).contains(encoded.count))
-                // The rule is about the answer. On a busy machine, one attempt may end before 8 MiB have arrived.
+                // On a busy machine, sending 8 MiB can time out. So the test tries again until a node answers.
                 var error: HoldfastError?
                 try await eventually("a node has answered") {
                     error = await refusal {
