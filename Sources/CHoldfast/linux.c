@@ -47,7 +47,7 @@ void chf_keep_freed_memory(int block_bytes, int total_bytes) {
     (void)mallopt(M_TOP_PAD, total_bytes);
 }
 
-void chf_share_heaps(void) { (void)mallopt(M_ARENA_MAX, 1); }
+void chf_share_heaps(int count) { (void)mallopt(M_ARENA_MAX, count); }
 
 void chf_release_freed_memory(void) { (void)malloc_trim(0); }
 

@@ -35,7 +35,7 @@ struct HoldfastCommand: AsyncParsableCommand {
             if command is ServeCommand { TransferThreads.preferPuts() }
             // Otherwise each thread's heap keeps such buffers, and the memory grows with the length of a transfer.
             let transfer = (command as? ModelPush)?.global ?? (command as? ModelPull)?.global
-            if transfer != nil { chf_share_heaps() }
+            if transfer != nil { chf_share_heaps(1) }
             let foreign = ForeignDirectory.all(in: arguments)
             try await Screen.$isWide.withValue(arguments.prefix { $0 != "--" }.contains("--wide")) {
                 if var asynchronous = command as? any AsyncParsableCommand {

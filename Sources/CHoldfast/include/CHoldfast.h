@@ -77,8 +77,8 @@ int chf_o_cloexec(void);
 int chf_set_direct(int descriptor, int is_on);
 // Tells malloc to reuse freed blocks of up to `block_bytes`, and to keep `total_bytes` of them. It affects the whole process.
 void chf_keep_freed_memory(int block_bytes, int total_bytes);
-// Tells malloc to give later threads no heaps of their own. It affects the whole process.
-void chf_share_heaps(void);
+// Tells malloc that later threads share this many heaps. It affects the whole process.
+void chf_share_heaps(int count);
 // Gives the free pages inside all heaps of malloc back to the kernel.
 void chf_release_freed_memory(void);
 // Names the calling thread for `top -H` and `perf` (15 characters are kept).

@@ -3,6 +3,7 @@ internal import CHoldfast
 internal import Foundation
 internal import Holdfast
 internal import Logging
+internal import NIOCore
 
 /// `holdfast serve`: the daemon, one member of a cluster.
 struct ServeCommand: AsyncParsableCommand {
@@ -158,6 +159,7 @@ struct ServeCommand: AsyncParsableCommand {
         } catch {
             logger.notice("This node cannot read the tokens of this machine.", metadata: ["reason": "\(error.message)"])
         }
+        Self.limitHeaps()
         do {
             if case .member(let directory) = configuration.kind {
                 try settings.diskKey()?.unlock(directory, encrypting: true)
@@ -176,6 +178,13 @@ struct ServeCommand: AsyncParsableCommand {
                 HoldfastError(.unavailable, "The node stopped: \(error). The log above says more."),
                 status: ExitStatus.failed)
         }
+    }
+
+    /// malloc makes up to eight heaps for each processor of the machine. Each keeps free memory at its end, which no call
+    /// releases. So a node gets one heap for each processor that it may use, unless the operator has chosen a number.
+    private static func limitHeaps() {
+        guard ProcessInfo.processInfo.environment["MALLOC_ARENA_MAX"] == nil else { return }
+        chf_share_heaps(Int32(clamping: max(2, System.coreCount)))
     }
 
     /// malloc keeps what a thread has freed in that thread's heap. Work moves between threads, so each heap would grow
