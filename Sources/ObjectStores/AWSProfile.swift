@@ -114,10 +114,7 @@ package struct AWSProfile: Sendable {
                 throw Refusal(.invalidArgument, "Line \(number) of \(path) is neither [SECTION] nor NAME = VALUE.")
             }
             var (name, value) = (trimmed(text[..<sign]).lowercased(), trimmed(text[sign...].dropFirst()))
-            // Only a command has spaces. In any other value, a comment follows them.
-            if name != "credential_process", let comment = value.firstRange(of: " #") ?? value.firstRange(of: " ;") {
-                value = trimmed(value[..<comment.lowerBound])
-            }
+            if name != "credential_process" { value = withoutComment(value) }
             if let outer, depth > outer.depth {
                 name = "\(outer.name).\(name)"
             } else {
@@ -129,6 +126,14 @@ package struct AWSProfile: Sendable {
             sections[title, default: [:]][name] = String(value)
         }
         return sections
+    }
+
+    /// A comment begins with `#` or `;` after white space. The value itself may begin with one, as a password does.
+    private static func withoutComment(_ value: Substring) -> Substring {
+        let comment = value.split(whereSeparator: \.isWhitespace).first { word in
+            (word.first == "#" || word.first == ";") && (word.startIndex > value.startIndex || word.count == 1)
+        }
+        return comment.map { trimmed(value[..<$0.startIndex]) } ?? value
     }
 
     private static func trimmed(_ text: Substring) -> Substring {

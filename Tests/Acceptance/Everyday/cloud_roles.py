@@ -157,11 +157,11 @@ credential_process = echo '{document}'
 [profile role]
 role_arn = {ROLE}
 source_profile = keys
-external_id = 42
+external_id = 42\t; after a tab # and more
 region = eu-west-1
 services = own
 [services own]
-sts =
+sts = # only a comment
   endpoint_url = {issuer.url}/sts
 [profile web]
 role_arn = {ROLE}
