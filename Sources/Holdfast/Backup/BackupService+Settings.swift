@@ -130,7 +130,9 @@ extension BackupService {
         } catch {
             guard error.code == .unauthenticated, isKeyUnknown else { throw error }
             throw HoldfastError(
-                .alreadyExists, "\(address) holds a repository already. To use it, name its key with --key FILE.")
+                .alreadyExists,
+                "\(address) holds a repository already. To use it, name its key with --key FILE. Without that key, "
+                    + "choose another place.")
         }
         if let old, old.url == address.description, old.owner == timeline?.owner, found == nil {
             throw HoldfastError(

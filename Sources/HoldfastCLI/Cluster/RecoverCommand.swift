@@ -88,7 +88,8 @@ struct RecoverVerb: AsyncParsableCommand {
             "Then start each other node with a new token and an empty directory:",
             "  holdfast access token create --join --local \(Shell.word(data))",
             "  holdfast serve --data DIR --join \(place) --join-token TOKEN",
-            "A node that has the cluster's --secret-file needs no token.",
+            "Or use the cluster's secret. Then --join must name this node, or the others may start a second cluster:",
+            "  holdfast serve --data DIR --listen HOST --join \(place),HOST2,HOST3 --secret-file FILE",
             "If the cluster made backups, start them again:",
             "  holdfast backup schedule resume --local \(Shell.word(data))",
         ])
