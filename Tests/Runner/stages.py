@@ -11,9 +11,9 @@ from parts import BUILT, OPTIMISED, Part
 
 BUILD_SECONDS_MAX = 3600
 PROCESSORS = len(os.sched_getaffinity(0))
-# The short form leaves out these stages, which check no safety rule. The last table names them.
+# The short form leaves out these stages, which check no safety rule or have only long tests. The last table names them.
 IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
-BY_HAND = ("examples", "tour", "release")
+BY_HAND = ("examples", "tour", "release", "heavy")
 # The short form keeps the files of these stages in memory. The other stages cover writes to a disk.
 IN_MEMORY = ("bucket", "backups", "gateways", "attacks")
 
@@ -85,6 +85,12 @@ def examples():
             for name in ("serve", "compute", "federated", "train")]
 
 
+def heavy():
+    """One test at a time. pytest prints nothing during a test, and the longest allows each command an hour."""
+    parts = suites.parts("Everyday", "--seed", "1", "-m", "heavy", "-n", "1")
+    return [dataclasses.replace(part, seconds_max=3600) for part in parts]
+
+
 def tests(name, what, phase, program=BUILT, **options):
     """A stage of Swift tests. `swift_tests.HOMES` says which tests it has."""
     needs = ("build", "optimised") if program == OPTIMISED else ("build",)
@@ -140,11 +146,13 @@ LONG = [
     paired("bucket", "a bucket as the home of chunks", "Bucket", "--seed", "1", workers=5, packages=("age", "zstd")),
     paired("backups", "backups and restores from outside", "Backups", packages=("age", "zstd")),
     paired("gateways", "the real clients of the Hub, S3 and OCI", "Gateways", packages=("curl", "openssl")),
-    paired("everyday", "ordinary folders, text, disks and mishaps", "Everyday", "--seed", "1",
+    paired("everyday", "ordinary folders, text, disks and mishaps", "Everyday", "--seed", "1", "-m", "not heavy",
            packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
     paired("followers", "followed directories, and the Python package", "Followers", packages=("strace",)),
     suite("watch", "status, slow nodes, spares, alerts, console, image", "Watch",
           packages=("buildah", "chromium-headless-shell", "iproute2", *(() if IS_SHORT else ("mmdebstrap",)))),
+    Stage("heavy", "crowds of clients, and a version of 500,000 chunks", Phase.ALONE, heavy, ("optimised",),
+          ("python3-venv",)),
     outside("tour", "the whole picture, as a newcomer sees it", "Cluster/tour", phase=Phase.ALONE,
             packages=("curl", "openssl", "python3-venv")),
     Stage("examples", "Flask, Dask, Flower and PyTorch, with real models", Phase.ALONE, examples, ("optimised",),

@@ -114,6 +114,7 @@ def test_500000_tensors_pass_every_path(world, monkeypatch):
 
 
 @pytest.mark.long
+@pytest.mark.heavy
 def test_a_version_of_500000_chunks_is_published(world, monkeypatch):
     """A model of 2 TB has so many. Here each is a tiny file."""
     monkeypatch.setattr(Command, "seconds", 3_600)

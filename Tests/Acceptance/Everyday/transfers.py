@@ -135,6 +135,7 @@ def test_a_slow_link_drains_a_window_that_compressed_chunks_have_grown(world):
 
 
 @pytest.mark.long
+@pytest.mark.heavy
 @pytest.mark.parametrize("machines", ["one", "many"])
 def test_a_crowd_with_one_token_pushes_and_pulls_without_an_election(world, machines):
     """Clients on many machines cannot take turns, and leave the nodes their processors."""
