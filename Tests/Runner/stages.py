@@ -87,7 +87,7 @@ def examples():
 
 def heavy():
     """One test at a time. pytest prints nothing during a test, and the longest allows each command an hour."""
-    parts = suites.parts("Everyday", "--seed", "1", "-m", "heavy", "-n", "1")
+    parts = suites.parts("Everyday", "--seed", "1", "-m", "heavy", "-n", "1", report_name="heavy")
     return [dataclasses.replace(part, seconds_max=3600) for part in parts]
 
 

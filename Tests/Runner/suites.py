@@ -20,8 +20,8 @@ def memory_folder() -> dict[str, str]:
     return {"TMPDIR": MEMORY_FOLDER} if fits else {}
 
 
-def parts(suite, *options, in_memory=False):
-    report = LOGS / f"{suite}.xml"
+def parts(suite, *options, in_memory=False, report_name=None):
+    report = LOGS / f"{report_name or suite}.xml"
     report.unlink(missing_ok=True)
     # The report has the whole message of each failure. -rP leaves out the summary of pytest, which cuts them.
     command = [f"Tests/{suite}/run", *options, "-rP", f"--junitxml={report}"]
