@@ -14,7 +14,8 @@ from harness.hub_commits import commit, inline
 from harness.sites import Local
 from harness.wire import BULK, CALL, call, text, u8, u32, u64, v
 
-from ..Bucket.orphans import fail_over, parted
+from ..Bucket.doubles import wake
+from ..Bucket.orphans import fail_over, part, parted
 
 CHUNK = 4 << 20
 
@@ -161,10 +162,15 @@ def push_and_damage(site, reference, files):
 
 
 def test_a_replay_saves_the_files_that_the_primary_lacks_with_other_cuts(world):
-    (old, new, _), files, saved_to = parted(world), {"w.pt": saved(*tensors_of(world))}, world.path("rescued")
+    """No bucket or standby may get the chunk before it is lost, or the primary would repair itself from there."""
+    old, new = world.site(), world.site()
+    files, saved_to = {"w.pt": saved(*tensors_of(world))}, world.path("rescued")
+    part(old, new)
     push_as_0_2_0(old, "m", "1", files["w.pt"])
     fail_over(old, new)
+    old.nodes[0].kill()
     push_and_damage(new, "m@1", files)
+    wake(old)
     old("site", "orphans", "replay", "--if-unchanged", status="failure", says="lacks some bytes")
     old("site", "orphans", "replay", "--if-unchanged", "--save-skipped", saved_to)
     [file] = saved_to.rglob("w.pt")
