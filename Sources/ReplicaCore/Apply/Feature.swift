@@ -10,8 +10,10 @@ package enum FeatureVersion {
     package static let fourth: UInt32 = 4
     /// Marks, holds and records of versions in the bucket, and the starts of terms.
     package static let fifth: UInt32 = 5
+    /// What release 0.4.0 adds, such as the times for which the cluster keeps things.
+    package static let sixth: UInt32 = 6
     /// The newest that this build knows.
-    package static let known = fifth
+    package static let known = sixth
 }
 
 /// When the replicated feature version may rise: a pure decision of the leader.
