@@ -89,8 +89,10 @@ let package = Package(
                 "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", http, logging, metrics, lifecycle,
             ] + nio),
         .target(name: "HoldfastService", dependencies: ["Holdfast", lifecycle]),
-        // C: hashes from libcrypto, and the LZ4 frames of Xet.
-        .target(name: "CGateways", linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("lz4")]),
+        // C: hashes from libcrypto, the LZ4 frames of Xet, and libyaml for model cards.
+        .target(
+            name: "CGateways",
+            linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("lz4"), .linkedLibrary("yaml")]),
         // The Hub, S3 and OCI, on the public library alone.
         .target(
             name: "Gateways", dependencies: ["Holdfast", "Dialling", "Primitives", "CGateways", http, logging] + nio,
@@ -230,7 +232,7 @@ if let index = Context.environment["HOLDFAST_TEST_INDEX"] {
 // A program that needs nothing but glibc. Cluster/release names a directory with the static libraries.
 if let directory = Context.environment["HOLDFAST_PORTABLE"] {
     let libraries = [
-        "rocksdb", "snappy", "lz4", "zstd", "z", "bz2", "gflags", "crypto", "Foundation", "CoreFoundation",
+        "rocksdb", "snappy", "lz4", "zstd", "z", "bz2", "gflags", "crypto", "yaml", "Foundation", "CoreFoundation",
         "FoundationInternationalization", "FoundationEssentials", "_FoundationICU", "_FoundationCShims",
         "_FoundationCollections", "swiftSynchronization",
     ]

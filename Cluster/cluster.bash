@@ -64,7 +64,7 @@ need_packages() {
 need_build_packages() {
     command -v swift >/dev/null ||
         fail "no swift in PATH; install Swift 6.3 (https://www.swift.org/install/linux)"
-    need_packages librocksdb-dev libzstd-dev liblz4-dev libssl-dev pkg-config zlib1g-dev libjemalloc2
+    need_packages librocksdb-dev libzstd-dev liblz4-dev libssl-dev libyaml-dev pkg-config zlib1g-dev libjemalloc2
     command -v python3 >/dev/null || need_packages python3
 }
 

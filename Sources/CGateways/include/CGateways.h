@@ -1,8 +1,9 @@
-// What the gateways need from libcrypto and liblz4. The libraries' own headers stay out of Swift.
+// What the gateways need from libcrypto, liblz4 and libyaml. Swift calls only libyaml directly.
 #pragma once
 
 #include <stddef.h>
 #include <stdint.h>
+#include <yaml.h>
 
 // A running hash, held by value. The words are libcrypto's SHA256_CTX or SHA_CTX.
 typedef struct { uint64_t words[16]; } cgw_hash_state;
