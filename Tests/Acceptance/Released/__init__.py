@@ -1,4 +1,4 @@
-"""Today's program opens what every release has stored, and offers scripts all that every release has offered.
+"""Today's program opens what every release has stored.
 
 The tests need a C compiler and strace.
 """

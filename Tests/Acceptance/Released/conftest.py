@@ -2,18 +2,13 @@
 
 import pytest
 
-from harness.paths import REPOSITORY
-
 from .fixed_world import FixedWorld, build_tools
-
-# This program runs in another Python.
-collect_ignore = ["python_user.py"]
 
 
 @pytest.fixture(scope="session")
 def tools(program, scratch):
     (scratch / "released").mkdir()
-    return build_tools(program, REPOSITORY / "Sources/Python", scratch / "released")
+    return build_tools(program, scratch / "released")
 
 
 @pytest.fixture

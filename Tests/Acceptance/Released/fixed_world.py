@@ -29,12 +29,12 @@ KEEP_EVERYTHING = {f"HOLDFAST_{name}_MILLISECONDS": str(1000 * 30 * YEAR) for na
 # The program inherits no variable that begins like these.
 FOREIGN = ("HOLDFAST_", "HF_", "AWS_")
 
-Tools = collections.namedtuple("Tools", "program package stand_in interposer")
+Tools = collections.namedtuple("Tools", "program stand_in interposer")
 
 
-def build_tools(program, package, directory):
+def build_tools(program, directory):
     """Compiles the two libraries that are loaded into the program."""
-    return Tools(program, package, compiled(STAND_IN, directory), compiled(INTERPOSER, directory))
+    return Tools(program, compiled(STAND_IN, directory), compiled(INTERPOSER, directory))
 
 
 class SlowCommand(Command):

@@ -3,7 +3,7 @@
 from harness.checks import expect
 from harness.waits import eventually
 
-from . import contents, routes
+from . import contents, doors
 from .buckets import Bucket, await_stored, evict, make_original
 from .fixed_world import KEEP_EVERYTHING
 from .samples import Writer, hashes, model, read_files
@@ -197,20 +197,20 @@ def followers(world, recorded):
 def fetched(world, recorded):
     """Fetched files are not fetched again, and the rest of a model joins them. S3 keys and an OCI digest still work."""
     node, = start(world, recorded)
-    client, hub = world.client(node), routes.upstream(world)
+    client, hub = world.client(node), doors.upstream(world)
     contents.compare(client, recorded)
-    door = routes.Door.of(node, client.environment["HOLDFAST_TOKEN"])
-    routes.pull_image(door, "org/whole", recorded["digest"])
+    door = doors.Door.of(node, client.environment["HOLDFAST_TOKEN"])
+    doors.pull_image(door, "org/whole", recorded["digest"])
     path = "/models/org/whole%40latest/config.json"
     answer = door.get(path, door.signed(path, recorded["keys"], world.ahead_seconds))
-    expect(answer.body == routes.UPSTREAM["org/whole"]["config.json"], f"S3 has sent {answer.body}")
-    with routes.gateway(client, "--upstream", hub.url) as door:
-        for name, files in routes.UPSTREAM.items():
+    expect(answer.body == doors.UPSTREAM["org/whole"]["config.json"], f"S3 has sent {answer.body}")
+    with doors.gateway(client, "--upstream", hub.url) as door:
+        for name, files in doors.UPSTREAM.items():
             for path, data in files.items():
                 expect(door.get(f"/{name}/resolve/main/{path}").body == data, f"{path} of {name} has other bytes")
         eventually("the model was whole", lambda: len(client.json("model", "list")["models"]) == 2)
     expect(hub.downloads().keys() == {"F32.safetensors", "vocabulary.txt"}, f"it has fetched {hub.downloads()}")
-    contents.compare_files(client, {"org/part": hashes(routes.UPSTREAM["org/part"])})
+    contents.compare_files(client, {"org/part": hashes(doors.UPSTREAM["org/part"])})
 
 
 STORES = [cluster, sites, bucket, successor, repository, local, snapshot, crashed, packed, followers, fetched]

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from . import archives, early, opening, surface
+from . import archives, early, opening
 from .fixed_world import HERE, YEAR
 
 RELEASES = sorted({path.parent for path in HERE.glob("*/*.json")
@@ -27,14 +27,6 @@ def stores():
 def test_early(world, check):
     """Today's program upgrades this store of the early release."""
     check(world)
-
-
-@pytest.mark.parametrize("folder, name, part", [
-    pytest.param(folder, name, surface.PARTS[name], id=f"{folder.name}-{name}")
-    for folder, name in recorded(surface.PARTS)])
-def test_surface(world, folder, name, part):
-    """A script finds all that the release has offered."""
-    surface.compare(part, archives.read(folder, name), world)
 
 
 @pytest.mark.parametrize("folder, check, years", stores())

@@ -5,7 +5,7 @@ import os
 from harness.checks import expect
 from harness.waits import eventually
 
-from . import contents, routes
+from . import contents, doors
 from .buckets import Bucket, await_stored, evict
 from .samples import Writer, hashes, model, weights
 
@@ -204,19 +204,19 @@ def followers(world):
 def fetched(world):
     """A node with a model of an upstream, one file of another, S3 keys, and the digests of an OCI image."""
     node = world.node("node", "127.94.12.1")
-    client, hub = world.found_with_features(node), routes.upstream(world)
+    client, hub = world.found_with_features(node), doors.upstream(world)
     token = client.json("access", "token", "create", "reader", "--role", "reader", "--expires", "90y")["token"]
     variables = client.changed(HOLDFAST_TOKEN=token).json("env", "s3")["variables"]
     client("model", "import", "hf://org/whole", "--upstream", hub.url)
-    with routes.gateway(client, "--upstream", hub.url) as door:
+    with doors.gateway(client, "--upstream", hub.url) as door:
         door.get("/org/part/resolve/main/BF16.safetensors")
         eventually("the file was kept", lambda: any(each["name"] == "org/part" and "partial-file" in each["version"]
                                                     for each in client.json("model", "list", "--partial")["models"]))
     record = {
         "answers": contents.answers(client, ["model list", "model list --partial", "model alias list"]),
-        "files": {"org/whole": hashes(routes.UPSTREAM["org/whole"])}, "nodes": hosts([node]),
+        "files": {"org/whole": hashes(doors.UPSTREAM["org/whole"])}, "nodes": hosts([node]),
         "keys": [variables["AWS_ACCESS_KEY_ID"], variables["AWS_SECRET_ACCESS_KEY"]],
-        "digest": routes.Door.of(node, token).get("/v2/org/whole/manifests/latest").headers["Docker-Content-Digest"]}
+        "digest": doors.Door.of(node, token).get("/v2/org/whole/manifests/latest").headers["Docker-Content-Digest"]}
     world.stop(node)
     return ["node"], record
 
