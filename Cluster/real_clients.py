@@ -43,7 +43,7 @@ SETS = {
     "hub036": ["huggingface_hub==0.36.2", XET],
     "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*",
               "kubernetes-client=1.34.3"],
-    # Tests/Kubernetes/run starts the API server and the controller manager.
+    # Tests/Acceptance/run Kubernetes starts the API server and the controller manager.
     "control-plane": ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd=3.4.16"],
     # Cluster/bench --transfers compares with these.
     "minio": ["minio-server=2025.01.20.14.49.07", "s5cmd=2.3.0"],

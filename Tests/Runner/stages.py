@@ -134,7 +134,7 @@ LONG = [
     Stage("seeds", "400 simulated clusters, 200 pairs of sites", Phase.BACKGROUND, seeds, ("optimised",)),
     Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
           ("iproute2", "nftables")),
-    suite("released", "the stores, verbs and metrics of each release", "Released", phase=Phase.WAIT),
+    suite("released", "the stores of each release", "Released", phase=Phase.WAIT),
     tests("disasters", "two sites, damage and liars, in one process", Phase.WAIT),
     tests("processes", "real processes, with failing disks and links", Phase.WAIT, OPTIMISED, packages=("openssl",)),
     outside("sites", "a failover between two sites", "Cluster/two-sites", "--seconds", "2", "--model-bytes",
@@ -172,7 +172,7 @@ def left_out(chosen):
     chosen = [stage for stage in chosen if stage.name != "campaign" or campaign()]
     stages = [f"{stage.name}: {stage.what}" for stage in [*SHORT, *LONG] if stage not in chosen]
     return [*stages, "in no stage: Tests/upgrade, Tests/embed, Tests/fuzz, Tests/sanitize, Tests/mutations, "
-                     "Tests/soak, Tests/arm64 and Tests/Kubernetes/run"]
+                     "Tests/soak, Tests/arm64 and Tests/Acceptance/run Kubernetes"]
 
 
 def with_needs(chosen):

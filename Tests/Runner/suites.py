@@ -24,7 +24,7 @@ def parts(suite, *options, in_memory=False, report_name=None):
     report = LOGS / f"{report_name or suite}.xml"
     report.unlink(missing_ok=True)
     # The report has the whole message of each failure. -rP leaves out the summary of pytest, which cuts them.
-    command = [f"Tests/{suite}/run", *options, "-rP", f"--junitxml={report}"]
+    command = ["Tests/Acceptance/run", suite, *options, "-rP", f"--junitxml={report}"]
     environment = {"HOLDFAST_BIN": str(OPTIMISED)} | (memory_folder() if in_memory else {})
     return [Part(command, " ".join(command[:-2]), environment, prints_progress=True,
                  judge=lambda output: judge(output, report))]

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """With HOLDFAST_MINIO=FILE, the suites of backups and the bucket run against a real MinIO from conda-forge.
 
-    HOLDFAST_MINIO=counts Tests/Backups/run
-    HOLDFAST_MINIO=counts Tests/Bucket/run -k "not with_its_volumes"     # That test removes SeaweedFS's own files.
+    HOLDFAST_MINIO=counts Tests/Acceptance/run Backups
+    HOLDFAST_MINIO=counts Tests/Acceptance/run Bucket -k "not with_its_volumes"     # It removes SeaweedFS's own files.
     Tests/harness/real_minio.py counts                                   # adds up who has answered the requests
 
 `world.liar()` then gives a `Relay`, and `Seaweed()` gives a `MinIO`. Each relay appends its counts to FILE.
