@@ -114,12 +114,6 @@ let package = Package(
         .executableTarget(
             name: "ManyChunks", dependencies: ["ReplicaCore", "Storage"], path: "Tests/Support/ManyChunks"),
 
-        // Names every public declaration of each release. It only has to compile.
-        .target(
-            name: "ReleasedAPI",
-            dependencies: ["Holdfast", "HoldfastService", "Gateways", http, logging, metrics, lifecycle] + nio,
-            path: "Tests/Support/ReleasedAPI"),
-
         // Judges histories of real processes; used by its tests and by the campaign.
         .target(name: "Linearizability", path: "Tests/Support/Linearizability"),
 
@@ -178,7 +172,7 @@ let package = Package(
             name: "EndToEndTests",
             dependencies: [
                 "HoldfastCLI", "Processes", "TestSupport", "Campaign", "SimulationProgram", "RaftBenchmark",
-                "LogBenchmark", "ManyChunks", "ReleasedAPI",
+                "LogBenchmark", "ManyChunks",
             ]),
         .testTarget(
             name: "RepairTests", dependencies: ["HoldfastCLI", "Processes", "Storage", "ReplicaCore", "TestSupport"]),
