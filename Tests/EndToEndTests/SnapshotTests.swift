@@ -127,8 +127,6 @@ extension EndToEndTests {
             let saved = try await Program.run(["snapshot", "save", file, "--without-models", "--json"] + place)
             #expect(saved.status == 0, "\(saved.error)")
             #expect(try !saved.document.names.contains("chunkBytes"))
-            let both = ["snapshot", "save", file + "2", "--with-chunks", "--without-chunks"]
-            #expect(try await Program.run(both + place).status == 64)
 
             let restored = scratch.path + "/restored"
             let outcome = try await Program.run(["snapshot", "restore", file, "--data", restored, "--json"])

@@ -1,27 +1,21 @@
 /// Something that a `Follower` reports. Fields that do not belong to the kind are nil.
 public struct FollowerEvent: Sendable, Hashable {
     /// What can happen. A later release may add kinds.
-    public struct Kind: RawRepresentable, Sendable, Hashable {
-        /// The name in JSON.
-        public let rawValue: String
-
-        /// The kind with this name.
-        public init(rawValue: String) { self.rawValue = rawValue }
-
+    public enum Kind: String, Sendable {
         /// The first version is in force: the newest if the cluster has answered soon, and else the one on disk.
-        public static let ready = Kind(rawValue: "ready")
+        case ready
         /// Another version is in force.
-        public static let switched = Kind(rawValue: "switched")
+        case switched
         /// The version of `ALIAS-next` is on disk.
-        public static let prepared = Kind(rawValue: "prepared")
+        case prepared
         /// A version is being fetched. This comes at most five times a second.
-        public static let progress = Kind(rawValue: "progress")
+        case progress
         /// A version could not be fetched or put in force. The follower tries again, and does not repeat the event.
-        public static let failed = Kind(rawValue: "failed")
+        case failed
         /// The follower cannot read the alias, or the alias names no version. It says so once, and keeps trying.
-        public static let waiting = Kind(rawValue: "waiting")
+        case waiting
         /// There is something that a person should know.
-        public static let notice = Kind(rawValue: "notice")
+        case notice
     }
 
     /// What happened.

@@ -202,23 +202,13 @@ public final class HoldfastNode: Sendable {
     public static func format(
         directory: String, id: UInt64, cluster: String, members: [UInt64: String], secret: FoundingSecret? = nil
     ) throws(HoldfastError) -> String {
-        try format(directory: directory, id: id, cluster: cluster, members: members, secret: secret, label: "")
-    }
-
-    /// Formats a directory as `format(directory:id:cluster:members:secret:)` does.
-    ///
-    /// - Parameter label: enters the bootstrap ID. It is no secret, and protects nothing.
-    package static func format(
-        directory: String, id: UInt64, cluster: String, members: [UInt64: String], secret: FoundingSecret?,
-        label: String
-    ) throws(HoldfastError) -> String {
         guard secret != nil || members.count <= 1 else {
             throw HoldfastError(.invalidArgument, "The first members need a secret. Give all the same FoundingSecret.")
         }
         return try MemberStores.format(
             directory,
             FormatRequest(
-                node: id, cluster: cluster, token: label + (secret?.authority.publicKey.fingerprint.hex ?? ""),
+                node: id, cluster: cluster, token: secret?.authority.publicKey.fingerprint.hex ?? "",
                 members: members.sorted { $0.key < $1.key }.map { .init(node: $0.key, endpoint: $0.value) },
                 nowMilliseconds: WallClock.milliseconds), shared: secret)
     }

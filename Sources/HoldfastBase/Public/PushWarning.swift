@@ -4,41 +4,35 @@
 ///     if result.warnings.contains(where: { $0.kind == .missingFiles }) { … }
 public struct PushWarning: Encodable, Sendable, Hashable {
     /// What a warning is about. Later releases may add kinds.
-    public struct Kind: RawRepresentable, Encodable, Sendable, Hashable {
-        /// The name in JSON.
-        public let rawValue: String
-
-        /// The kind with this name.
-        public init(rawValue: String) { self.rawValue = rawValue }
-
+    public enum Kind: String, Encodable, Sendable {
         /// Files of other programs, or of Holdfast itself, are not in the version.
-        public static let leftOut = Kind(rawValue: "left-out")
+        case leftOut = "left-out"
         /// A directory without files is not in the version.
-        public static let emptyDirectory = Kind(rawValue: "empty-directory")
+        case emptyDirectory = "empty-directory"
         /// A pattern of `include` or `exclude` matches nothing.
-        public static let unusedPattern = Kind(rawValue: "unused-pattern")
+        case unusedPattern = "unused-pattern"
         /// The files themselves, or the notes of their download, name files that the version lacks.
-        public static let missingFiles = Kind(rawValue: "missing-files")
+        case missingFiles = "missing-files"
         /// A download into the directory has not ended, or a file has another size than was downloaded.
-        public static let unfinishedDownload = Kind(rawValue: "unfinished-download")
+        case unfinishedDownload = "unfinished-download"
         /// A file only stands in for the real one.
-        public static let placeholder = Kind(rawValue: "placeholder")
+        case placeholder
         /// The signature covers files that a push usually leaves out.
-        public static let signedFiles = Kind(rawValue: "signed-files")
+        case signedFiles = "signed-files"
         /// A file is stored, but its tensors cannot be listed or read one by one.
-        public static let noTensorTable = Kind(rawValue: "no-tensor-table")
+        case noTensorTable = "no-tensor-table"
         /// Whoever names no version still gets another one.
-        public static let notLatest = Kind(rawValue: "not-latest")
+        case notLatest = "not-latest"
         /// The base cannot be used, so the other site gets no differences.
-        public static let noBase = Kind(rawValue: "no-base")
+        case noBase = "no-base"
         /// The push could not make one of its checks.
-        public static let notChecked = Kind(rawValue: "not-checked")
+        case notChecked = "not-checked"
         /// The version is published, but the older ones could not be deleted.
-        public static let notDeleted = Kind(rawValue: "not-deleted")
+        case notDeleted = "not-deleted"
         /// A copy has become the newest checkpoint of a folder that had another one.
-        public static let folderMoved = Kind(rawValue: "folder-moved")
+        case folderMoved = "folder-moved"
         /// The version exists with the same files, but the label `folder` that was asked for does not lead to it.
-        public static let notInFolder = Kind(rawValue: "not-in-folder")
+        case notInFolder = "not-in-folder"
     }
 
     /// What it is about.

@@ -124,27 +124,19 @@ struct SnapshotCommand: ParsableCommand {
 
         @Argument(help: "The file to make.", transform: TypedPath.argument)
         var file: String
-        @Flag(help: .private)
-        var withChunks = false
         @Flag(help: "Leave the files of the models out.")
         var withoutModels = false
-        @Flag(help: .private)
-        var withoutChunks = false
         @Flag(help: "Save what one node has, even if it lacks the newest writes.")
         var stale = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
-            let hasModels = !withoutModels && !withoutChunks
-            guard hasModels || !withChunks else {
-                throw Failure.usage("The options contradict each other. To save the models too, leave both out.")
-            }
             let summary: SnapshotSummary
             do {
                 summary = try await global.withStore(showing: "snapshot save") { store, progress in
                     try await store.saveSnapshot(
-                        to: file, withChunks: hasModels, consistency: stale ? .stale : .linearizable
+                        to: file, withChunks: !withoutModels, consistency: stale ? .stale : .linearizable
                     ) { progress.note("\($0.doneObjects) of \($0.objects) parts") }
                 }
             } catch let error as HoldfastError where error.details["file"] != nil {

@@ -58,8 +58,6 @@ struct NodeCommand: ParsableCommand {
         var secretFile: String?
         @Option(help: ArgumentHelp("With --join: a join token, instead of your login.", valueName: "token"))
         var joinToken: String?
-        @Option(help: .private)
-        var token: String?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -97,7 +95,7 @@ struct NodeCommand: ParsableCommand {
             }
             let secret = try secretFile.map(NodeCommand.secret(in:))
             let bootstrapID = try HoldfastNode.format(
-                directory: data, id: id, cluster: cluster, members: members, secret: secret, label: token ?? "")
+                directory: data, id: id, cluster: cluster, members: members, secret: secret)
             if global.json {
                 StandardOutput.json(Document(data: data, id: id, cluster: cluster, bootstrapID: bootstrapID))
             } else {
@@ -111,7 +109,6 @@ struct NodeCommand: ParsableCommand {
             guard cluster == nil, members == nil, secretFile == nil else {
                 throw Failure.usage("With --join, leave out --cluster, --members and --secret-file.")
             }
-            guard token == nil else { throw Failure.usage("With --join, give a join token as --join-token TOKEN.") }
             let endpoints = try Place.list([text])
             let listen = try listen.map { try Endpoint.check($0, portZero: false) }
             let tokens = try joinToken.map { [try Token($0)] } ?? global.tokens()

@@ -174,7 +174,7 @@ private final class FollowerPrinter: Sendable {
         case .failed: say("\(label) failed. The follower will try it again, except in a rollout. \(message)")
         case .waiting: say("The follower waits, and changes nothing. \(message)")
         case .notice: say(message)
-        default: break
+        case .progress: break
         }
     }
 

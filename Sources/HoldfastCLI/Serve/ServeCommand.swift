@@ -82,8 +82,6 @@ struct ServeCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "Run this when a condition begins or ends. It reads the change as JSON.", valueName: "command"))
     var alertCommand: String?
-    @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: .private)
-    var allowPlaintext: Bool?
     @Option(help: DiskKey.help, completion: .file())
     var keyFile: String?
     @Option(help: ArgumentHelp("A YAML file with settings.", valueName: "file"), completion: .file())
@@ -150,9 +148,6 @@ struct ServeCommand: AsyncParsableCommand {
         LoggingSystem.bootstrap { _ in log.handler }
         var logger = Logger(label: "holdfast")
         logger.logLevel = level
-        if allowPlaintext != nil || settings.mentionsPlaintext {
-            logger.notice("The setting allowPlaintext has no effect, because every connection uses TLS. Remove it.")
-        }
         do {
             // By these tokens, a node with an empty disk recognises the members of its old cluster.
             configuration.tokens = try Token.find()

@@ -40,8 +40,6 @@ struct ServeSettings {
     }
 
     private var values: [Name: Value] = [:]
-    /// Whether somebody still sets `allowPlaintext`, which has no effect: every connection uses TLS.
-    var mentionsPlaintext = false
 
     /// Layers the sources. `flags` are the texts that the command line gave; `file` is the content of `--config`.
     init(
@@ -177,8 +175,7 @@ struct ServeSettings {
     }
 
     private mutating func take(_ entries: [SettingsFile.Entry]) throws(Failure) {
-        mentionsPlaintext = entries.contains { $0.name == "allowPlaintext" }
-        for entry in entries where entry.name != "allowPlaintext" {
+        for entry in entries {
             guard let name = Name(rawValue: entry.name) else {
                 let known = Name.allCases.map(\.rawValue).joined(separator: ", ")
                 throw .usage("\(entry.place): '\(entry.name)' is no setting. The settings are \(known).")

@@ -29,10 +29,6 @@ extension OrphansCommand {
             help: "Skip what the primary has changed meanwhile (required).")
         var ifUnchanged = false
         @Option(
-            help: ArgumentHelp("Has no effect: models need no temporary files.", valueName: "dir"),
-            completion: .directory, transform: TypedPath.argument)
-        var directory: String?
-        @Option(
             help: ArgumentHelp("Pull the skipped versions into this directory.", valueName: "dir"),
             completion: .directory, transform: TypedPath.argument)
         var saveSkipped: String?

@@ -179,7 +179,7 @@ struct DrillDocument: Encodable {
 struct ObjectionsDocument: Encodable {
     struct Item: Encodable {
         var id: String
-        /// The older, coarser name.
+        /// A coarser name than `id`.
         var code: String
         var text: String
         var command: String?
@@ -211,5 +211,24 @@ struct ObjectionsDocument: Encodable {
         if let bringsBack, !bringsBack.isEmpty { bound += bringsBack.lines(isPromoted: false) }
         guard !objections.isEmpty else { return ["Nothing speaks against promoting this site."] + bound }
         return objections.map { "-  \($0.text)" + ($0.command.map { " Next: \($0)" } ?? "") } + bound
+    }
+}
+
+extension Condition {
+    /// The `code` of this condition as an objection. Every trouble that is not named here counts as a node's.
+    fileprivate var objectionCode: String {
+        switch id {
+        case "not-standby", "site-fenced", "site-replaced": "role"
+        case "primary-answers": "primaryAnswers"
+        case "sites-diverged", "trails-differ": "diverged"
+        case "site-seeding": "reseedRequired"
+        case "site-paused": "paused"
+        case "loss-unknown": "lossUnknown"
+        case "standby-behind", "standby-stuck": "missing"
+        case "disk-full", "quorum-disk-full": "diskFull"
+        case "incomplete", "site-incomplete": "incomplete"
+        case "never-drilled", "site-drill-failed": "drill"
+        default: "node"
+        }
     }
 }

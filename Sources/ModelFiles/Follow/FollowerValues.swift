@@ -1,26 +1,13 @@
 package import HoldfastBase
 
 /// How a follower arranges its directory, so that an engine finds the version in force.
-public struct FollowerLayout: RawRepresentable, CaseIterable, Sendable, Hashable {
+public enum FollowerLayout: String, CaseIterable, Sendable {
     /// The link `DIR/current` names the version in force.
-    public static let plain = FollowerLayout(named: "plain")
+    case plain
     /// The directory is a cache of the Hugging Face Hub, for `HF_HUB_CACHE`. The branch `main` is the version in force.
-    public static let hf = FollowerLayout(named: "hf")
+    case hf
     /// The directory is a model repository of Triton. The highest number in `DIR/NAME` is the version in force.
-    public static let triton = FollowerLayout(named: "triton")
-    /// All layouts.
-    public static let allCases = [plain, hf, triton]
-
-    /// The name of the layout.
-    public let rawValue: String
-
-    /// The layout with this name; nil if there is none.
-    public init?(rawValue: String) {
-        guard let known = Self.allCases.first(where: { $0.rawValue == rawValue }) else { return nil }
-        self = known
-    }
-
-    private init(named name: String) { rawValue = name }
+    case triton
 }
 
 /// A version that a follower has put in force.

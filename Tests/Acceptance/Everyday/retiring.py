@@ -29,13 +29,9 @@ def test_a_retired_version_stays_until_it_is_deleted(world):
     expect(world.versions(*place)["m@2"]["retired"], "it has come back without its mark")
 
 
-def test_the_token_of_node_format_tells_clusters_apart(world):
-    """It changes the bootstrap ID, and does not take the place of a secret."""
-    def format_node(members, token, **expected):
-        return world("node", "format", "--data", world.path("node"), "--id", 1, "--cluster", "c", "--members", members,
-                     "--token", token, "--json", **expected)
-    same(len({format_node("1=127.0.0.1:1", token).json["bootstrapID"] for token in "aab"}), 2, "the number of IDs is")
-    format_node("1=127.0.0.1:1,2=127.0.0.1:2", "a", status=64, says="--secret-file")
+def test_several_first_members_need_a_secret(world):
+    world("node", "format", "--data", world.path("node"), "--id", 1, "--cluster", "c",
+          "--members", "1=127.0.0.1:1,2=127.0.0.1:2", status=64, says="--secret-file")
 
 
 def test_no_directory_gets_a_version_of_the_early_release(world):

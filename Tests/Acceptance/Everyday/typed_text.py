@@ -281,19 +281,17 @@ def test_what_root_adds_to_a_repository_or_to_the_logins_belongs_to_their_owner(
 
 
 def test_settings_and_answers_of_the_first_release_stay(world):
-    """A file in braces, the settings for plaintext, --version after a verb, and the endpoint in an error."""
+    """A file in braces, --version after a verb, and the endpoint in an error."""
     home, file = world.path("home"), world.work / "node.yaml"
     home.mkdir()
-    document = {"data": "~/né", "listen": "127.0.0.1:0", "allowPlaintext": True, "rowCacheBytes": "32MiB"}
-    for content, flags in [
-        (json.dumps(document, indent=1).encode("utf-16"), []),
-        ("{data: ~/né, listen: '127.0.0.1:0'}  # one line".encode(), ["--allow-plaintext"]),
-    ]:
+    document = {"data": "~/né", "listen": "127.0.0.1:0", "rowCacheBytes": "32MiB"}
+    for content in [json.dumps(document, indent=1).encode("utf-16"),
+                    "{data: ~/né, listen: '127.0.0.1:0'}  # one line".encode()]:
         file.write_bytes(content)
-        command = world.begin("serve", "--config", file, "--json", *flags, HOME=str(home))
+        command = world.begin("serve", "--config", file, "--json", HOME=str(home))
         expect(select.select([command.process.stdout], [], [], 60)[0], "the node did not start")
         command.process.terminate()
-        same(command.end(says="ready node=1").text.count("allowPlaintext has no effect"), 1, "the number of notes is")
+        command.end(says="ready node=1")
     expect((home / "né/identity").exists() and not (world.work / "~").exists(), "the node is not in the home directory")
     for text, says in [
         ('{"data": "a",\n"data": "b"}', ":2: 'data' is set twice"),
@@ -305,7 +303,7 @@ def test_settings_and_answers_of_the_first_release_stay(world):
         file.write_text(text)
         world("serve", "--config", file, status=64, says=says)
     version = world("--version").output
-    for words in (["key", "get"], ["cluster"], ["serve", "--no-allow-plaintext"]):
+    for words in (["key", "get"], ["cluster"], ["serve", "--spare"]):
         same(world(*words, "--version").output, version, f"{words} prints")
     world("key", "get", "k", "--version", "3", status=64)
     world("model", "pull", "m", "--version", status=64)

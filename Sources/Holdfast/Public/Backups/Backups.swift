@@ -116,20 +116,13 @@ public struct Backups: Sendable {
     /// Makes the data directory of the only member of a new cluster. It has a new ID, its revisions leap, and it writes
     /// to no repository until somebody says so. If this is interrupted, the next call goes on.
     ///
+    /// - Parameter secret: empty nodes with this `NodeConfiguration.secretFile` join the restored cluster by themselves.
+    ///   The secret also gives the first administrator's token. Use a new one.
     /// - Throws: `alreadyExists` for a directory that is not empty; `notFound` for a moment that the repository does
     ///   not have; `corrupted` with what is missing, unless the options allow that.
     public func restore(
         _ point: RestorePoint = RestorePoint(), into directory: String, _ options: RestoreOptions,
-        progress: Progress? = nil
-    ) async throws(HoldfastError) -> RestoreResult {
-        try await restore(point, into: directory, options, secret: nil, progress: progress)
-    }
-
-    /// Restores a cluster that empty nodes with this `NodeConfiguration.secretFile` join by themselves. The secret also
-    /// gives the first administrator's token. Use a new one.
-    public func restore(
-        _ point: RestorePoint = RestorePoint(), into directory: String, _ options: RestoreOptions,
-        secret: FoundingSecret?, progress: Progress? = nil
+        secret: FoundingSecret? = nil, progress: Progress? = nil
     ) async throws(HoldfastError) -> RestoreResult {
         try await reading(point, progress: progress) { (restoration) throws(HoldfastError) in
             var restoration = restoration

@@ -70,20 +70,13 @@ extension HoldfastNode {
     ///   - id: the node's ID.
     ///   - endpoint: where it will be reached, `HOST:PORT`.
     ///   - cluster: the cluster's name; nil keeps the old one.
+    ///   - secret: empty nodes with this `NodeConfiguration.secretFile` join the restored cluster by themselves.
+    ///     The secret also gives the first administrator's token. Use a new one.
     /// - Throws: `alreadyExists` if the directory is not empty. It is then left as it is. `incompatible` if a newer
     ///   release wrote the file. Also `notFound`, `corrupted` and `resourceExhausted`.
     public static func restoreSnapshot(
-        at path: String, directory: String, id: UInt64, endpoint: String, cluster: String? = nil
-    ) async throws(HoldfastError) -> SnapshotSummary {
-        try await restoreSnapshot(
-            at: path, directory: directory, id: id, endpoint: endpoint, cluster: cluster, secret: nil)
-    }
-
-    /// Restores a cluster that empty nodes with this `NodeConfiguration.secretFile` join by themselves. The secret also
-    /// gives the first administrator's token. Use a new one.
-    public static func restoreSnapshot(
         at path: String, directory: String, id: UInt64, endpoint: String, cluster: String? = nil,
-        secret: FoundingSecret?
+        secret: FoundingSecret? = nil
     ) async throws(HoldfastError) -> SnapshotSummary {
         let early = try await LaneThread.run("hf-upgrade") { () throws(HoldfastError) in
             try SnapshotUpgrade.restore(

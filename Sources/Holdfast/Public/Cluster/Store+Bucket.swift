@@ -120,17 +120,13 @@ extension Store {
     /// chunks there in the background. For the bucket that the cluster has, this replaces the credentials. Another
     /// cluster's bucket is attached for reading, if the key opens it.
     ///
-    /// - Parameter isKeyNew: the key is only a proposal. A bucket that the cluster has keeps its key.
+    /// - Parameters:
+    ///   - isKeyNew: the key is only a proposal. A bucket that the cluster has keeps its key.
+    ///   - force: moves to a place that lacks some of the cluster's chunks, or to another cluster's bucket.
     /// - Throws: with the detail `mayHaveKeyDetail` if the bucket may have been set with that key.
-    public func setBucket(_ location: BackupLocation, isKeyNew: Bool = false) async throws(HoldfastError) -> BucketSetup
-    {
-        try await setBucket(location, isKeyNew: isKeyNew, force: false)
-    }
-
-    /// The same. With `force`, the cluster moves to a place that lacks some of its chunks, or to another cluster's bucket.
-    public func setBucket(_ location: BackupLocation, isKeyNew: Bool = false, force: Bool) async throws(HoldfastError)
-        -> BucketSetup
-    {
+    public func setBucket(
+        _ location: BackupLocation, isKeyNew: Bool = false, force: Bool = false
+    ) async throws(HoldfastError) -> BucketSetup {
         try await set(BucketWish(location: location, isKeyNew: isKeyNew, takesOver: false, isForced: force))
     }
 

@@ -29,25 +29,19 @@ public struct RolloutOptions: Sendable {
 /// The last rollout of an alias.
 public struct RolloutStatus: Codable, Sendable, Hashable {
     /// The state of a rollout. A later release may add states.
-    public struct State: RawRepresentable, Codable, Sendable, Hashable {
-        /// The name in JSON.
-        public let rawValue: String
-
-        /// The state with this name.
-        public init(rawValue: String) { self.rawValue = rawValue }
-
+    public enum State: String, Codable, Sendable {
         /// The followers fetch the new version.
-        public static let preparing = State(rawValue: "preparing")
+        case preparing
         /// Some followers serve it.
-        public static let running = State(rawValue: "running")
+        case running
         /// It has failed or was aborted, and the followers go back.
-        public static let undoing = State(rawValue: "undoing")
+        case undoing
         /// The alias has moved to the new version.
-        public static let done = State(rawValue: "done")
+        case done
         /// The alias has stayed where it was.
-        public static let undone = State(rawValue: "undone")
+        case undone
         /// Somebody has set or deleted the alias meanwhile.
-        public static let superseded = State(rawValue: "superseded")
+        case superseded
     }
 
     /// A follower of the alias. It has sent these texts itself, so do not trust them.
@@ -88,7 +82,7 @@ public struct RolloutStatus: Codable, Sendable, Hashable {
     init(_ rollout: Rollout) {
         let progress = rollout.progress
         (name, alias, version, previous, revision) = (rollout.name, rollout.alias, rollout.to, rollout.from, rollout.id)
-        (state, isActive) = (State(rawValue: "\(progress.state)"), progress.state.isActive)
+        (state, isActive) = (State(progress.state), progress.state.isActive)
         (admitted, reason) = (Int(clamping: progress.admitted), progress.reason.isEmpty ? nil : progress.reason)
         changedMilliseconds = rollout.time
     }
@@ -106,5 +100,19 @@ public struct RolloutStatus: Codable, Sendable, Hashable {
                 state: $0.isSilent ? "silent" : report.verdict(in: revision).rawValue, error: report.error)
         }
         return status
+    }
+}
+
+extension RolloutStatus.State {
+    fileprivate init(_ state: Rollout.State) {
+        self =
+            switch state {
+            case .preparing: .preparing
+            case .running: .running
+            case .undoing: .undoing
+            case .done: .done
+            case .undone: .undone
+            case .superseded: .superseded
+            }
     }
 }

@@ -129,19 +129,12 @@ extension Store {
     /// The newest versions by time and by number also stay, because an import can bring older ones back. The tags and other
     /// branches of Hub clients neither count nor go, and neither do the fetched commits of a pushed model.
     ///
+    /// - Parameter now: frees the bytes of these versions at once: nobody can undelete them, and pulls of them may fail.
+    ///   Versions that were deleted before keep their day.
     /// - Returns: nil if there was nothing to delete.
     @discardableResult
     public func deleteVersions(
-        before newest: ModelVersion, keeping count: Int
-    ) async throws(HoldfastError) -> ModelDeletion? {
-        try await deleteVersions(before: newest, keeping: count, now: false)
-    }
-
-    /// The same. With `now`, it frees the bytes of these versions at once: nobody can undelete them, and pulls of them
-    /// may fail. Versions that were deleted before keep their day.
-    @discardableResult
-    public func deleteVersions(
-        before newest: ModelVersion, keeping count: Int, now: Bool
+        before newest: ModelVersion, keeping count: Int, now: Bool = false
     ) async throws(HoldfastError) -> ModelDeletion? {
         guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
         guard try await !versions(before: newest, beyond: count).isEmpty else { return nil }
