@@ -2,21 +2,17 @@
 
 import concurrent.futures
 
-import pytest
-
 from harness.checks import same
 from harness.doors import node_door
 from harness.hub_commits import commit, inline
 
-from .evicted import await_features
-from .rolling import previous
+from .rolling import await_features, previous
 
 
 def test_a_commit_that_loses_its_race_deletes_no_version_that_was_latest(world):
     with previous(world) as old:
         site = old.site(3)
-        if await_features(site) < 4:
-            pytest.skip("commits need feature version 4")
+        await_features(site)
         site.publish("org/m@1", content={"f": b"1"})
         site("model", "alias", "set", "org/m", "dev", 1)
         for node in site.nodes[:2]:

@@ -1,20 +1,9 @@
 """A cluster whose models are only in its bucket goes through a rolling upgrade."""
 
-import pytest
-
 from harness.checks import expect, same
 from harness.homes import QUICK, stored, within
-from harness.waits import eventually
 
-from .rolling import Client, await_restart, previous
-
-
-def await_features(site):
-    """Waits until the cluster uses all that its nodes know, and returns that feature version."""
-    def risen():
-        status = site.status()
-        return all(each.get("featureVersion") == status["featureVersion"] for each in status["nodes"]) and status
-    return eventually("the feature version rose", risen)["featureVersion"]
+from .rolling import Client, await_features, await_restart, previous
 
 
 def restart(site, node, release):
@@ -37,12 +26,11 @@ def exchange(site, name, pusher, reader):
     Client(reader, site).holds(site.state)
 
 
-def test_evicted_models_stay_readable_and_get_their_records(world):
+def test_evicted_models_stay_readable(world):
     """Either release leads meanwhile, and one node goes back. At the end, the bucket and its key are enough."""
     with previous(world) as old:
         site = old.site(3, settings=QUICK | {"cacheBytes": 1})
-        if await_features(site) < 4:
-            pytest.skip("release 0.1.0 has no bucket")
+        await_features(site)
         liar, (first, second, _) = world.liar(), site.nodes
         old.environment |= liar.environment
         key = world.key_file(site.json("bucket", "set", liar.url("home"))["key"])
@@ -71,27 +59,3 @@ def test_evicted_models_stay_readable_and_get_their_records(world):
         await_features(empty)
         empty("bucket", "import", liar.url("home"), "--key", key)
         empty.holds(site.state)
-
-
-def test_a_check_names_what_the_older_release_had_not_finished_deleting(world):
-    """That release forgets a chunk before it deletes its object."""
-    with previous(world) as old:
-        site = old.site(1, settings=QUICK | {"cacheBytes": 1})
-        if await_features(site) < 4:
-            pytest.skip("release 0.1.0 has no bucket")
-        liar, refused = world.liar(), []
-        old.environment |= liar.environment
-        site("bucket", "set", liar.url("home"))
-        site.publish("m@1")
-        stored(site)
-        liar.hook = lambda each: refused.append(each) or "slow-down" if each.method == "DELETE" else None
-        site.delete("m@1")
-        eventually("it had tried to delete a chunk", lambda: any("chunks/" in each.name for each in list(refused)))
-        site.nodes[0].kill()
-        liar.hook, site.world = None, world
-        restart(site, site.nodes[0], world)
-        await_features(site)
-        said = site("bucket", "check", says="NOT erased").text
-        expect("m@1 is erased" not in said, said)
-        site("bucket", "purge", "--yes")
-        same([name for name in list(liar.objects) if "chunks/" in name], [], "the objects are")

@@ -1,22 +1,20 @@
-"""What a gateway of release 0.2.0 has fetched goes through a rolling upgrade."""
+"""What a gateway of the previous release has fetched goes through a rolling upgrade."""
 
-import pytest
-
-from harness.checks import expect, same
+from harness.checks import same
 from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
 from harness.hub_commits import commit, inline
 from harness.waits import eventually
 
-from .evicted import await_features, restart
-from .rolling import previous
+from .evicted import restart
+from .rolling import await_features, previous
 
 
 def read(door, name, revision="main"): return door.get(f"/{name}/resolve/{revision}/f").body
 
 
 def write_in_every_way(site, hub, org):
-    """Each of these sends a condition from feature version 5 on, which an older member could not read."""
+    """The older member must be able to apply each of these."""
     door = Gateway(site, "--upstream", hub.url).acting(site.token)
     commit(door, f"{org}/old", inline("f", b"1"))
     door.request("POST", f"/api/models/{org}/old/tag/main", {"tag": "v1"})
@@ -30,20 +28,17 @@ def write_in_every_way(site, hub, org):
 
 
 def test_names_that_the_older_release_has_made_stay_readable(world):
-    """It has made a pull request `latest`, and two names that differ in letter case. Either release leads meanwhile."""
+    """It has fetched `main` and a pull request. Either release leads meanwhile."""
     hub = FakeHub(world)
     main, proposed = hub.commit("org/m", {"f": b"main"}), hub.commit("org/m", {"f": b"pr"}, branch="refs/pr/7")
     with previous(world) as old:
         site = old.site(3)
-        if await_features(site) < 4:
-            pytest.skip("release 0.1.0 fetches nothing")
-        fetcher = Gateway(site, "--upstream", hub.url)
-        # That release answers 504 while a slow fetch goes on.
+        await_features(site)
+        fetcher = Gateway(site, "--upstream", hub.url).acting(site.token)
+        # A gateway answers 504 while a slow fetch goes on.
         for path in ("/org/m/resolve/main/f", "/org/m/resolve/refs%2Fpr%2F7/f"):
             eventually(f"{path} was fetched", lambda path=path: fetcher.get(path, status=None).status == 200)
         eventually("both commits were whole", lambda: len(site.versions()) == 2)
-        for name in ("Acme/Tiny", "acme/tiny"):
-            site.publish(f"{name}@1", content={"f": name.encode()})
 
         first, second, last = site.nodes
         site.world = world
@@ -62,12 +57,7 @@ def test_names_that_the_older_release_has_made_stay_readable(world):
         for door in (node_door(site, node) for node in site.nodes):
             same([read(door, "org/m", each) for each in ("main", main, proposed)], [b"main", b"main", b"pr"],
                  "org/m has")
-            for name in ("Acme/Tiny", "acme/tiny"):
-                same(read(door, name), name.encode(), f"{name} has")
             for org in (f"led-by-{leader.number}" for leader in (last, first)):
                 same([read(door, f"{org}/new", each) for each in ("main", "v1", "dev")] + [read(door, f"{org}/kept")],
                      [b"1", b"1", b"dev", b"kept"], f"{org} has")
                 door.get(f"/{org}/gone/resolve/main/f", status=404)
-        told = site("status", status=None).text
-        expect("was fetched as 'refs/pr/7'" in told, f"the operator is not told of the pull request: {told}")
-        site("model", "list", says="differ only in letter case")

@@ -8,16 +8,15 @@ from harness.pairs import await_standby
 
 from ..Gateways.replayed_choices import acts, expect_mains
 from ..Gateways.replayed_names import lose, pair
-from .evicted import await_features, restart
-from .rolling import previous
+from .evicted import restart
+from .rolling import await_features, previous
 
 
 @pytest.mark.parametrize("upgraded", ["no site", "the standby", "both sites"])
 def test_orphans_of_the_older_release_are_replayed(world, upgraded):
     with previous(world) as release:
         standby, primary = pair(release)
-        if await_features(standby) < 4:
-            pytest.skip("release 0.1.0 has no Hub API")
+        await_features(standby)
         two = "push v1, push v2"
         acts(pushed=two, deleted=two, retired=two, pinned=two, both=two, hub="commit", source="push v1",
              aged="push v1, push v2, retire v1")(standby)

@@ -31,6 +31,14 @@ def await_restart(site):
     site("cluster", "status", "--wait", "ready")
 
 
+def await_features(site):
+    """Waits until the cluster uses all that its nodes know, and returns that feature version."""
+    def risen():
+        status = site.status()
+        return all(each.get("featureVersion") == status["featureVersion"] for each in status["nodes"]) and status
+    return eventually("the feature version rose", risen)["featureVersion"]
+
+
 class Upgrade:
     """Two sites and a repository, which the old release has made. Each release is a `World`."""
 
@@ -62,7 +70,7 @@ class Upgrade:
             await_standby(self.primary, self.standby)
             Client(reader, self.primary)("model", "pull", "m", self.pulled)
             Client(old, self.standby)("model", "pull", "m", self.pulled_by_old, "--stale")
-            Client(new, self.standby)("model", "follow", "m@latest", self.followed, "--once", "--stale")
+            Client(reader, self.standby)("model", "follow", "m@latest", self.followed, "--once", "--stale")
             for directory in (self.pulled, self.pulled_by_old, self.followed / "current"):
                 expect(files_in(directory) == files_in(self.source), f"{directory} has other bytes than were pushed")
 
@@ -90,8 +98,6 @@ class Upgrade:
             self.exchange()
         self.add_repository("mixed", self.new)
         self.restores("mixed", self.old)
-        if site.status()["featureVersion"] < 4:
-            same(self.packed_files(), [], "beside members of 0.1.0, the packed files are")
         self.restart(site, first, self.old)
         self.exchange()
         for node in site.nodes:
@@ -103,6 +109,8 @@ class Upgrade:
             self.primary("cluster", "scrub")
             return self.packed_files()
         eventually("the primary had packed its chunks", is_packed)
+        for site in (self.primary, self.standby):
+            await_features(site)
         self.exchange()
         # The old release cannot open a store of the new feature version, but it still reads its own backup there.
         self.restores("old", self.new)
@@ -116,7 +124,6 @@ class Upgrade:
             await_standby(self.primary, self.standby)
             crossed = Client(self.new, self.standby).json("site", "status")["wireBytes"] - before
             return 0 < crossed < self.weights.size / 100
-        # After an old node has answered, a standby asks for whole chunks for a minute.
         eventually("a step crossed as a difference", is_difference)
 
 
