@@ -132,7 +132,7 @@ final class S3Secrets: Sendable {
     /// Fetches the leader's secrets, unless a member has given its own since the start.
     func gather() async throws(HoldfastError) {
         let (now, known) = (parts.state.now, state.withLock { $0.known })
-        guard now.featureVersion >= FeatureVersion.fourth, now.leadership.leader != parts.identity.node,
+        guard now.leadership.leader != parts.identity.node,
             now.members.everyone.allSatisfy({ known[.member($0)] == nil })
         else { return }
         guard now.leadership.leader != 0 else { throw HoldfastError(.unavailable, "It knows no leader yet.") }

@@ -304,9 +304,8 @@ final class RemoteNode: RequestTarget {
         }
     }
 
-    /// The bulk connection for the next request. An older node would close the first connection of a member for others.
+    /// The bulk connection for the next request.
     private func leastBusy(besides first: RequestChannel) -> RequestChannel {
-        guard first.connection.peer.featureVersion >= FeatureVersion.fifth else { return first }
         let (channel, dials) = extras.pick(besides: first)
         for _ in 0..<dials where loops.dials.begin() {
             Task {

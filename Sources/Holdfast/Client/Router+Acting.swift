@@ -55,12 +55,6 @@ extension RoutedChunks {
         hasBegun.mutex.withLock { $0 = true }
         guard directory == nil || router.credential != nil else { return }
         let use = ChunkUse(chunk: id, model: model?.description ?? "", bytes: UInt32(clamping: bytes))
-        do throws(HoldfastError) {
-            _ = try await router.call(ActingRequests.permit, use, .stale, deadline: .now() + timeout)
-        } catch {
-            guard error.code == .incompatible, router.credential == nil else { throw error }
-            // A node of an older release checks the right only together with the bytes.
-            _ = try await readChunk(id)
-        }
+        _ = try await router.call(ActingRequests.permit, use, .stale, deadline: .now() + timeout)
     }
 }

@@ -17,8 +17,6 @@ extension Store {
             }
             if named == nil { return nil }
         } catch {
-            // An older release knows no bases.
-            if error.code == .incompatible, named == nil { return nil }
             reason = error.message
         }
         warnings.append(

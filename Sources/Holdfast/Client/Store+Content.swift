@@ -62,14 +62,8 @@ extension Store {
     }
 
     private func pullable(_ reference: ModelReference) async throws(HoldfastError) -> ModelVersion? {
-        do throws(HoldfastError) {
-            let question = ModelQuestion(name: reference.name, version: reference.version)
-            return try await router.call(BaseRequests.find, question, deadline: deadline).model
-        } catch {
-            // Release 0.1.0 does not know the request.
-            guard error.code == .incompatible else { throw error }
-            return nil
-        }
+        let question = ModelQuestion(name: reference.name, version: reference.version)
+        return try await router.call(BaseRequests.find, question, deadline: deadline).model
     }
 
     /// A lost manifest must not stop the push or the copy that may replace it.

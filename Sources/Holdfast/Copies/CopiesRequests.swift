@@ -160,13 +160,9 @@ extension NodeParts {
         let deadline = NIODeadline.now() + NodeReport.patience
         return await withTaskGroup(of: (UInt64, CopiesReport?).self) { [peers] group in
             for member in members {
+                // A member that does not answer has no report.
                 group.addTask {
-                    do throws(HoldfastError) {
-                        return (member, try await peers.ask(member, CopiesRequests.node, Nothing(), deadline: deadline))
-                    } catch {
-                        // A node of an older release may serve anything, but tells nothing about the bucket.
-                        return (member, error.code == .incompatible ? CopiesReport(readsBucket: false) : nil)
-                    }
+                    (member, try? await peers.ask(member, CopiesRequests.node, Nothing(), deadline: deadline))
                 }
             }
             return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
@@ -189,8 +185,7 @@ extension NodeParts {
             }
             return said
         } catch {
-            // A site of an older release may serve anything.
-            return CopiesReport(failure: error.code == .incompatible ? nil : error.message)
+            return CopiesReport(failure: error.message)
         }
     }
 

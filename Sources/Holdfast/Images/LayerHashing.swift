@@ -92,7 +92,6 @@ final class LayerHashing: Sendable {
 
     /// The digests are right without the row, so a failure only costs another pass.
     private static func keep(_ digests: [Digest], as key: Digest, _ parts: NodeParts) async {
-        guard parts.state.now.featureVersion >= FeatureVersion.fifth else { return }
         do throws(HoldfastError) {
             let command = Command.layerDigests(LayerDigests(key: key, digests: digests))
             let outcome = try await parts.chunks.publisher.commands.propose(command, deadline: .now() + .seconds(5))

@@ -52,20 +52,10 @@ extension Store {
         let version = model.version
         let question = LayerRequests.Question(
             name: version.name, version: version.version, root: version.root, computes: computing)
-        do throws(HoldfastError) {
-            while true {
-                let answer = try await router.call(LayerRequests.digests, question, .stale, deadline: deadline)
-                if answer.digests != nil || !computing { return answer.digests }
-                if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
-            }
-        } catch  where error.code != .incompatible {
-            throw error
-        } catch {
-            // A leader of release 0.2.0 does not know the request.
-            guard computing else { return nil }
-            var digests: [String] = []
-            for layer in TarLayer.layers(of: model.files) { digests.append(try await layer.digest(reading: model).hex) }
-            return digests
+        while true {
+            let answer = try await router.call(LayerRequests.digests, question, .stale, deadline: deadline)
+            if answer.digests != nil || !computing { return answer.digests }
+            if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
         }
     }
 }

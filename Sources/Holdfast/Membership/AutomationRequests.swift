@@ -36,10 +36,6 @@ enum AutomationRequests {
 
     private static func set(_ reason: String?, _ call: Call) async throws(HoldfastError) -> Automation {
         try await call.parts.replica.barrier(deadline: call.deadline)
-        guard call.parts.state.now.featureVersion >= FeatureVersion.fourth else {
-            if reason == nil { return answer(call) }
-            throw HoldfastError(ReplicaCore.Refusal.needsUpgrade("Pausing"))
-        }
         let before = call.parts.automation
         let outcome = try await call.parts.services.commands.propose(
             .automation(pausedFor: reason), deadline: call.deadline)

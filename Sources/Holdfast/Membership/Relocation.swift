@@ -109,10 +109,6 @@ struct Relocation: Sendable {
         {
             return true
         }
-        if refusals.contains(where: { $0.isAnswer && $0.error.code == .incompatible }) {
-            complain("A member runs an older release. Upgrade all members, and start this node again.")
-            return stay(at: old)
-        }
         if let refusal = refusals.first {
             complain(refusal.error.message)
         } else if isOccupied {

@@ -25,18 +25,12 @@ struct PeerChunks: PeerPlane {
     func fetch(_ id: ChunkID, from node: NodeID, takesDelta: Bool, deadline: NIODeadline) async throws(HoldfastError)
         -> (chunk: WireChunk, base: ChunkID?)
     {
-        let takesDelta = takesDelta && state.now.featureVersion >= FeatureVersion.fifth
         let get = PackedGet(chunk: ChunkGet(id: id), packs: false, takesAnyBase: takesDelta)
-        do throws(HoldfastError) {
-            var answer = try await call(node, .getPacked, get.encoded, deadline: deadline)
-            guard answer.readableBytesView.first == PackedGet.baseMark else { return (WireChunk(answer: answer), nil) }
-            answer.moveReaderIndex(forwardBy: 1)
-            let base = answer.readBytes(length: Digest.byteCount).flatMap { ChunkID($0) }
-            return (WireChunk(answer: answer), base)
-        } catch {
-            guard error.code == .incompatible || (takesDelta && error.code == .invalidArgument) else { throw error }
-            return (WireChunk(raw: try await call(node, .getChunk, get.chunk.encoded, deadline: deadline)), nil)
-        }
+        var answer = try await call(node, .getPacked, get.encoded, deadline: deadline)
+        guard answer.readableBytesView.first == PackedGet.baseMark else { return (WireChunk(answer: answer), nil) }
+        answer.moveReaderIndex(forwardBy: 1)
+        let base = answer.readBytes(length: Digest.byteCount).flatMap { ChunkID($0) }
+        return (WireChunk(answer: answer), base)
     }
 
     private func call(

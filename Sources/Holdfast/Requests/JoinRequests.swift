@@ -53,9 +53,6 @@ enum JoinRequests {
         try await call.parts.replica.barrier(deadline: call.deadline)
         // First, so that a mistake in the command does not use up the token.
         let now = call.parts.state.now
-        guard wish != .spare || now.featureVersion >= FeatureVersion.fourth else {
-            throw HoldfastError(ReplicaCore.Refusal.needsUpgrade("A spare"))
-        }
         if let refusal = Growth.refusal(
             ofJoining: asked.endpoint, disk, wish, now.members, now.roster, endpointOf: now.endpoint)
         {

@@ -137,10 +137,7 @@ struct StatusVerb: AsyncParsableCommand {
         do {
             let overview = try await options.withStore { store in try await store.overview() }
             if let lost = overview.conditions.first(where: { $0.id == "version-unavailable" }) { return lost.text }
-            // Nodes before feature version 4 may not know that question.
-            if overview.holdings == nil,
-                try await options.withStore({ store in try await store.status() }).featureVersion >= 4
-            {
+            if overview.holdings == nil {
                 return "The nodes have not said in time where the versions are. See: holdfast status"
             }
             guard let bucket = overview.holdings?.copies?.bucket,
@@ -149,7 +146,7 @@ struct StatusVerb: AsyncParsableCommand {
             if let fault = overview.conditions.first(where: { $0.id == "bucket-unavailable" }) { return fault.text }
             return bucket.listedMilliseconds == nil
                 ? "The bucket is not verified yet. See: holdfast bucket status" : nil
-        } catch let error as HoldfastError where error.code == .incompatible || error.code == .permissionDenied {
+        } catch let error as HoldfastError where error.code == .permissionDenied {
             return nil
         }
     }

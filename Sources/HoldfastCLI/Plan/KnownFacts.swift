@@ -80,8 +80,7 @@ struct KnownFacts: Equatable {
                         )
                     }
                 } catch {
-                    // A node of an earlier release has no bucket, and does not know the question.
-                    guard error.code == .incompatible || error.code == .permissionDenied else { throw error }
+                    guard error.code == .permissionDenied else { throw error }
                 }
                 do throws(HoldfastError) {
                     facts.take(try await store.backupRepositories())

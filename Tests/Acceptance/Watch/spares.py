@@ -118,14 +118,12 @@ def test_a_pause_is_kept_and_holds_suspensions_back(world):
 
 
 def test_a_spare_is_refused_where_it_cannot_work(world):
-    """Without a cluster, beside --replace, and before the upgrade is over, a spare ends and says what to do."""
+    """Without a cluster, and beside --replace, a spare ends and says what to do."""
     spare = ["serve", "--data", world.path("spare"), "--spare", "--listen", "127.0.0.1:0"]
     world(*spare, status="failure", says="Add --join")
-    site = world.site(settings={"featureVersionMax": 1})
+    site = world.site()
     spare += ["--join", site.nodes[0].endpoint, "--join-token", site.token]
     world(*spare, "--replace", 1, status="failure", says="Leave out --replace or --spare")
-    world(*spare, status="failure", says="A spare needs feature version 4")
-    site("automation", "pause", status="failure", says="needs feature version 4")
     site("automation", "resume", says="There is no spare.")
 
 

@@ -15,8 +15,6 @@ final class VitalsWatch: Sendable {
         var probe = LatencyProbe()
         /// Nil while the peer does not answer.
         var answer: ProbeAnswer?
-        /// An older release counts each probe as a refused request. So we probe such a node only once a minute.
-        var restsUntil = NIODeadline.distantPast
     }
 
     private struct State {
@@ -169,10 +167,7 @@ final class VitalsWatch: Sendable {
         guard now.members.contains(id), !peers.isEmpty else { return }
         let queue = await queueSeconds()
         for peer in peers {
-            let begins = state.withLock { state in
-                state.peers[peer]?.restsUntil ?? .distantPast < .now()
-                    && state.peers[peer, default: Peer()].probe.begins()
-            }
+            let begins = state.withLock { $0.peers[peer, default: Peer()].probe.begins() }
             if begins { Task { await probe(peer, queueSeconds: queue) } }
         }
     }
@@ -180,20 +175,16 @@ final class VitalsWatch: Sendable {
     private func probe(_ peer: UInt64, queueSeconds: Double) async {
         // A peer that takes longer is silent, not slow.
         let (begun, patience) = (NIODeadline.now(), min(max(10 * sample, .seconds(1)), .seconds(5)))
-        var (answer, seconds, rest): (ProbeAnswer?, Double?, TimeAmount) = (nil, nil, .zero)
-        do throws(HoldfastError) {
-            let heard = try await node.replica.peers.ask(
-                peer, VitalsRequests.probe, Nothing(), deadline: begun + patience)
+        let answer = try? await node.replica.peers.ask(
+            peer, VitalsRequests.probe, Nothing(), deadline: begun + patience)
+        let seconds = answer.map { heard in
             // A busy leader has no slow network. The call has passed each control loop twice, and the peer's once more.
             let queues = 2 * queueSeconds + 3 * min(max(heard.queueSeconds, 0), patience.inSeconds)
-            (answer, seconds) = (heard, max((NIODeadline.now() - begun).inSeconds - queues, 0))
-        } catch {
-            if error.code == .incompatible { rest = .minutes(1) }
+            return max((NIODeadline.now() - begun).inSeconds - queues, 0)
         }
         state.withLock { state in
             state.peers[peer]?.probe.ended(after: seconds)
             state.peers[peer]?.answer = answer
-            state.peers[peer]?.restsUntil = begun + rest
         }
     }
 
