@@ -15,6 +15,8 @@ enum Limits {
     static let jsonBytesMax = 4 << 20
     /// Clients nest JSON 4 deep.
     static let jsonDepthMax = 32
+    /// The keys and values in a request's JSON. The decoder takes up to 50 bytes for each, also for those that it skips.
+    static let jsonValuesMax = 200_000
     /// The part of an error's message that goes into a header.
     static let headerMessageBytesMax = 1_000
 
@@ -37,6 +39,15 @@ enum Limits {
     static let cardTime = Duration.seconds(3_600)
     /// The read limit for a model card or a `config.json`. Evaluation results and labels make them long.
     static let cardBytesMax: UInt64 = 4 << 20
+    /// The keys and values in a `config.json`. A classifier has four for each of its labels.
+    static let configurationValuesMax = 500_000
+    /// The keys and values in a card's front matter, at about 50 bytes each. Evaluation results have one in 12 bytes.
+    static let yamlValuesMax = 500_000
+    /// libyaml's time for each token grows with the depth. Cards nest 7 deep.
+    static let yamlDepthMax = 100
+    /// So many items of a card's list become tags, if they are no longer than this.
+    static let cardItemsMax = 1_000
+    static let cardValueBytesMax = 1_024
     /// The read limit for a GGUF header.
     static let peekedBytesMax: UInt64 = 256 << 10
     /// The models on one page of the Hub's list.

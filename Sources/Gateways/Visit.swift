@@ -134,14 +134,20 @@ struct Visit: Sendable {
         try Self.decode(type, from: try await request.body.collect(upTo: Limits.jsonBytesMax))
     }
 
-    /// Decodes JSON that is nested at most `Limits.jsonDepthMax` deep. Throws a 400.
-    static func decode<Value: Decodable>(_ type: Value.Type, from json: ByteBuffer) throws -> Value {
-        let data = try json.withUnsafeReadableBytes { bytes in
-            try checkDepth(bytes)
-            return Data(bytes)
-        }
+    /// Decodes JSON that is nested at most `Limits.jsonDepthMax` deep. Throws a 400, or a 413 past `valuesMax` keys and values.
+    static func decode<Value: Decodable>(
+        _ type: Value.Type, from json: ByteBuffer, valuesMax: Int = Limits.jsonValuesMax
+    )
+        throws -> Value
+    {
+        try json.withUnsafeReadableBytes { try checkShape($0, valuesMax: valuesMax) }
         do {
-            return try JSONDecoder().decode(type, from: data)
+            // The decoder only reads, and a copy of a commit would double its memory.
+            return try json.withUnsafeReadableBytes { bytes in
+                let start = UnsafeMutableRawPointer(mutating: bytes.baseAddress)
+                let data = start.map { Data(bytesNoCopy: $0, count: bytes.count, deallocator: .none) }
+                return try JSONDecoder().decode(type, from: data ?? Data())
+            }
         } catch DecodingError.keyNotFound(let key, _) {
             throw Refusal(.badRequest, "The JSON of the request lacks the field '\(key.stringValue)'.")
         } catch DecodingError.typeMismatch(_, let place), DecodingError.valueNotFound(_, let place) {
@@ -152,17 +158,24 @@ struct Visit: Sendable {
         }
     }
 
-    private static func checkDepth(_ json: UnsafeRawBufferPointer) throws {
-        var (index, depth, isInText) = (0, 0, false)
+    private static func checkShape(_ json: UnsafeRawBufferPointer, valuesMax: Int) throws {
+        var (index, depth, values, isInText) = (0, 0, 0, false)
         while index < json.count {
             switch json[index] {
             // The decoder would take such a body for UTF-16, in which these bytes mean something else.
             case 0: throw Refusal(.badRequest, "The JSON of a request must be UTF-8.")
             case UInt8(ascii: "\""): isInText.toggle()
             case UInt8(ascii: "\\"): index += 1
-            case UInt8(ascii: "["), UInt8(ascii: "{"): depth += isInText ? 0 : 1
-            case UInt8(ascii: "]"), UInt8(ascii: "}"): depth -= isInText ? 0 : 1
+            case _ where isInText: break
+            case UInt8(ascii: "["), UInt8(ascii: "{"): (depth, values) = (depth + 1, values + 1)
+            case UInt8(ascii: "]"), UInt8(ascii: "}"): depth -= 1
+            case UInt8(ascii: ","), UInt8(ascii: ":"): values += 1
             default: break
+            }
+            guard values <= valuesMax else {
+                throw Refusal(
+                    .payloadTooLarge,
+                    "The JSON of the request has more than \(valuesMax) keys and values. Send fewer at once.")
             }
             guard depth <= Limits.jsonDepthMax else {
                 throw Refusal(.badRequest, "The JSON of the request is nested more than \(Limits.jsonDepthMax) deep.")

@@ -16,9 +16,45 @@ import Testing
         "---\npipeline_tag: fill-mask\t# c\ntags:\n-\n  a\n- >-\n  b\n---",
     ])
     func `front matter gives the same fields however it was saved`(card: String) throws {
-        let fields = try #require(FrontMatter(Array(card.utf8))).fields
-        #expect(fields["pipeline_tag"] == ["fill-mask"] && fields["tags"] == ["a", "b"])
-        #expect(fields["library_name"]?.first == nil)
+        let fields = try #require(FrontMatter(Array(card.utf8))).fields()
+        #expect(fields.texts(of: "pipeline_tag") == ["fill-mask"] && fields.texts(of: "tags") == ["a", "b"])
+        #expect(fields.texts(of: "library_name").isEmpty)
+    }
+
+    private func fields(_ yaml: String) throws -> YAMLDocument {
+        try #require(FrontMatter(Array("---\n\(yaml)\n---\n".utf8))).fields()
+    }
+
+    @Test(arguments: [
+        (#"tags: ["fran\xE7ais", 'it''s', "\u00e9", "a\"b"]"#, ["français", "it's", "é", "a\"b"]),
+        ("tags: [~, null, 'null', !!str ~, '', [a], {b: c}, d]", ["null", "~", "d"]),
+        ("tags: a\ntags: b", ["b"]), ("tags: |\n  a\n  b", ["a\nb"]), ("x: &x [a, b]\ntags: *x", ["a", "b"]),
+        ("<<: [{x: y}, {tags: a}, {tags: b}]", ["a"]), ("tags: own\n<<: {tags: merged}", ["own"]),
+        ("'<<': {tags: a}", []), ("&x\n<<: *x", []), ("tags: &x [a, *x]", ["a"]), ("# nothing", []), ("", []),
+    ])
+    func `values are those that PyYAML reads`(yaml: String, tags: [String]) throws {
+        #expect(try fields(yaml).texts(of: "tags") == tags)
+    }
+
+    @Test(arguments: [
+        "tags: [a, b", "a: 'b", "a: b: c", "a: *lost", "a: &x 1\nb: &x 2", "a: !!python/name:x ''", "[a]: b", "<<: a",
+        "<<: [a]", "- a", "words", "a: b\n--- c", "a: \u{1}", #"a: "\q""#,
+    ])
+    func `what PyYAML or the Hub refuses is refused`(yaml: String) {
+        #expect(throws: YAMLDocument.Fault.self) { try fields(yaml) }
+    }
+
+    @Test func `aliases are not expanded, and depth and size have limits`() throws {
+        let levels = (1...60).map { "a\($0): &a\($0) {<<: [*a\($0 - 1), *a\($0 - 1)]}\n" }.joined()
+        let long = "x: &x \(String(repeating: "x", count: 100_000))\n"
+        let card = try fields(long + "a0: &a0 {tags: [\(String(repeating: "*x, ", count: 999))a]}\n\(levels)<<: *a60")
+        #expect(card.texts(of: "tags") == ["a"] && card.texts(of: "license").isEmpty)
+        for (piece, count) in [("[", 100_000), ("a,", Limits.yamlValuesMax)] {
+            let fault = #expect(throws: YAMLDocument.Fault.self) {
+                try fields("a: [\(String(repeating: piece, count: count))]")
+            }
+            #expect(fault?.reason.hasPrefix("it ") == true)
+        }
     }
 
     @Test(arguments: ["", "---", "# Title\n---\na: b\n---", "---\na: b"])

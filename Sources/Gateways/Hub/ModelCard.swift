@@ -55,28 +55,37 @@ extension ModelCard {
         self = snapshot.card
         guard task == nil || library == nil || tags.isEmpty else { return }
         let text = try await snapshot.peek(at: "README.md") ?? ByteBuffer()
-        let matter = try await offThePool { FrontMatter(Array(buffer: text)) }
-        let isCut = matter?.isClosed == false && text.readableBytes == Limits.cardBytesMax
-        let fields = matter.flatMap { $0.isClosed || isCut ? $0.fields : nil } ?? [:]
+        let (fields, isCut) = try await offThePool { Self.fields(of: text) }
         let isUnread = text.readableBytes == 0 && snapshot.files.file(at: "README.md")?.bytes ?? 0 > 0
-        let stated = fields["pipeline_tag"]?.first
+        let stated = fields?["pipeline_tag"]?.first
         if stated?.allSatisfy({ $0.isLetter || $0.isNumber || "-_".contains($0) }) == true { task = task ?? stated }
-        library = library ?? fields["library_name"]?.first
+        library = library ?? fields?["library_name"]?.first
         // A file of this name may be anything.
         if task == nil || library == nil, let json = try await snapshot.peek(at: "config.json"),
             let found = try await offThePool({ ModelConfiguration.read(json) })
         {
             // Guess only if the card is known to state no task.
-            if stated == nil, !isCut, !isUnread, fields["<<"] == nil {
+            if let fields, stated == nil, !isCut, !isUnread {
                 task = task ?? found.task(tags: tags + (fields["tags"] ?? []))
             }
             library = library ?? "transformers"
         }
         guard tags.isEmpty else { return }
         var seen: Set<String> = []
-        let named = Self.tagFields.flatMap { field, prefix in (fields[field] ?? []).map { prefix + $0 } }
+        let named = Self.tagFields.flatMap { field, prefix in (fields?[field] ?? []).map { prefix + $0 } }
         tags = ([library, task].compactMap(\.self) + named).filter {
             seen.insert($0).inserted
         }
+    }
+
+    /// The fields that count here, or nil if the YAML is bad. `isCut` if the front matter goes on after `text`.
+    private static func fields(of text: ByteBuffer) -> (fields: [String: [String]]?, isCut: Bool) {
+        guard let matter = FrontMatter(Array(buffer: text)),
+            matter.isClosed || text.readableBytes == Limits.cardBytesMax
+        else { return ([:], false) }
+        // A push takes any card, and the model must stay readable. `/api/validate-yaml` tells the reason.
+        guard let document = try? matter.fields() else { return (nil, !matter.isClosed) }
+        let names = ["pipeline_tag", "library_name"] + tagFields.map(\.key)
+        return (Dictionary(uniqueKeysWithValues: names.map { ($0, document.texts(of: $0)) }), !matter.isClosed)
     }
 }

@@ -54,7 +54,8 @@ struct ModelConfiguration: Decodable {
     /// Nil unless transformers has written it. Python writes `Infinity` and `NaN`, which JSON lacks.
     static func read(_ json: ByteBuffer) -> ModelConfiguration? {
         let plain = Array(buffer: json).replacing("Infinity".utf8, with: "0".utf8).replacing("NaN".utf8, with: "0".utf8)
-        let found = try? Visit.decode(Self.self, from: ByteBuffer(bytes: plain))
+        let found = try? Visit.decode(
+            Self.self, from: ByteBuffer(bytes: plain), valuesMax: Limits.configurationValuesMax)
         return found?.modelType != nil || found?.architectures != nil ? found : nil
     }
 

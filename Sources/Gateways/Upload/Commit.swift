@@ -55,6 +55,10 @@ struct Commit: Sendable {
             let line = try Visit.decode(Line.self, from: text)
             guard (line.key == "header") != hasHeader else { throw Self.malformed("it must begin with one header") }
             if hasHeader {
+                guard changes.count < Limits.commitChangesMax else {
+                    throw Refusal(
+                        .payloadTooLarge, "A commit may have \(Limits.commitChangesMax) changes. Make several commits.")
+                }
                 changes.append(try Self.change(line))
             } else {
                 hasHeader = true
@@ -103,7 +107,9 @@ struct Commit: Sendable {
 
     /// The message of a version. A long one is cut, because the files are uploaded by now.
     static func message(_ summary: String?, _ description: String? = nil) -> String {
-        let text = [summary ?? "", description ?? ""].filter { !$0.isEmpty }.joined(separator: "\n\n")
+        let parts = [summary ?? "", description ?? ""].filter { !$0.isEmpty }
+        let text = parts.map { String($0.unicodeScalars.prefix(Limits.commitMessageBytesMax)) }.joined(
+            separator: "\n\n")
         var bytes = 0
         let kept = text.unicodeScalars.prefix {
             bytes += UTF8.width($0)
@@ -114,9 +120,10 @@ struct Commit: Sendable {
 
     /// Throws unless a path stays within its model. The push checks the finer rules.
     static func check(path: String) throws {
-        let parts = path.utf8.split(separator: .slash, omittingEmptySubsequences: false)
+        // The length comes first, because the parts take many times as much memory.
         guard path.utf8.count <= 4_096, !path.utf8.contains(0),
-            !parts.contains(where: { $0.count <= 2 && $0.allSatisfy { $0 == UInt8(ascii: ".") } })
+            !path.utf8.split(separator: .slash, omittingEmptySubsequences: false)
+                .contains(where: { $0.count <= 2 && $0.allSatisfy { $0 == UInt8(ascii: ".") } })
         else {
             throw Refusal(
                 .badRequest,
@@ -152,13 +159,13 @@ struct Commit: Sendable {
             let content: [UInt8]? = oid == ByteBuffer().sha256 && line.value.size ?? 0 == 0 ? [] : nil
             return .put(File(path: path, sha256: oid, bytes: line.value.size, content: content))
         case "file":
-            let data: Data? =
+            let content: [UInt8]? =
                 switch line.value.encoding {
-                case "base64": line.value.content.flatMap { Data(base64Encoded: $0) }
-                case "utf-8", nil: line.value.content.map { Data($0.utf8) }
+                case "base64": line.value.content.flatMap { Data(base64Encoded: $0) }.map(Array.init)
+                case "utf-8", nil: line.value.content.map { Array($0.utf8) }
                 default: nil
                 }
-            guard let content = data.map(Array.init) else { throw malformed("'\(path)' has no content in base64") }
+            guard let content else { throw malformed("'\(path)' has no content in base64") }
             return .put(
                 File(
                     path: path, sha256: ByteBuffer(bytes: content).sha256, bytes: UInt64(content.count),

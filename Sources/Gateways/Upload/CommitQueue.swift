@@ -1,17 +1,23 @@
+internal import NIOCore
+
 /// Bounds the memory of commits, and lets those of one model take turns. The cluster orders those of different processes.
 actor CommitQueue {
     private var bytes = 0
     private var running: Set<String> = []
     private var waiting: [(name: String, turn: CheckedContinuation<Void, Never>)] = []
 
-    /// Runs `work`, which holds a body of so many bytes. Throws at once if too many are held.
-    nonisolated func holding<Value>(_ bytes: Int, _ work: () async throws -> Value) async throws -> Value {
-        let weight = max(bytes, Limits.commitBytesMin)
+    /// Runs `work`, which holds so many bytes. Throws at once if too many are held.
+    nonisolated func holding<Value>(_ weight: Int, _ work: () async throws -> Value) async throws -> Value {
         guard await hold(weight) else {
             throw Refusal(.tooManyRequests, "Too many commits wait for their turn. Try again later.")
         }
         defer { Task { await hold(-weight) } }
         return try await work()
+    }
+
+    /// Parses one body at a time, because that takes up to three times its size. No model has the empty name.
+    nonisolated func parse(_ body: ByteBuffer) async throws -> Commit {
+        try await inTurn(of: "") { try await offThePool { try Commit(body) } }
     }
 
     /// Runs `work` when no other commit to this model runs here, and few others do.

@@ -129,25 +129,33 @@ struct HubUploads: Sendable {
         struct Question: Decodable { var content: String? }
         _ = try await visit.inTime { try await visit.reader() }
         let card = try await visit.json(Question.self).content ?? ""
-        let fields = try await offThePool { FrontMatter(Array(card.utf8)).flatMap { $0.isClosed ? $0.fields : nil } }
-        let warnings = fields == nil ? [["message": "The card has no metadata between two lines of '---'."]] : []
-        // The entries of a list have fields, so each has a colon.
-        let isBad = fields?["model-index"]?.first.map { !$0.contains(":") } == true
-        let errors = isBad ? [["message": "'model-index' must be a list of models and their results."]] : []
-        return try .json(["errors": errors, "warnings": warnings], status: isBad ? .badRequest : .ok)
+        let (error, warning) = try await offThePool { () -> (String?, String?) in
+            guard let matter = FrontMatter(Array(card.utf8)), matter.isClosed else {
+                return (nil, "The card has no metadata between two lines of '---'.")
+            }
+            do throws(YAMLDocument.Fault) {
+                let hasText = try !matter.fields().texts(of: "model-index").isEmpty
+                return (hasText ? "'model-index' must be a list of models and their results." : nil, nil)
+            } catch {
+                return ("The metadata of the card is not valid YAML: \(error.reason).", nil)
+            }
+        }
+        let found = ["errors": error, "warnings": warning].mapValues { $0.map { [["message": $0]] } ?? [] }
+        return try .json(found, status: error == nil ? .ok : .badRequest)
     }
 
     private func commit(_ visit: Visit, to target: (branch: Branch, head: Branch.Head)) async throws -> WebResponse {
         let (branch, name) = (target.branch, target.branch.author.name)
         let stated = visit.headers.first(name: "Content-Length").flatMap { Int($0) } ?? Limits.commitBytesMax
-        let version = try await queue.holding(min(stated, Limits.commitBytesMax)) {
-            let body = try await visit.request.body.collect(upTo: Limits.commitBytesMax)
-            let commit = try await offThePool { try Commit(body) }
-            try await premises.requireCurrentReads(before: branch)
-            var committer = Committer(
-                commit, to: branch, hadHead: target.head.version != nil, premises: premises, spool: spool,
-                logger: logger)
-            return try await queue.inTurn(of: name) { try await committer.run() }
+        let version = try await queue.holding(min(max(stated, Limits.commitBytesMin), Limits.commitBytesMax)) {
+            let commit = try await queue.parse(try await visit.request.body.collect(upTo: Limits.commitBytesMax))
+            return try await queue.holding(commit.changes.count * Limits.commitChangeBytes) {
+                try await premises.requireCurrentReads(before: branch)
+                var committer = Committer(
+                    commit, to: branch, hadHead: target.head.version != nil, premises: premises, spool: spool,
+                    logger: logger)
+                return try await queue.inTurn(of: name) { try await committer.run() }
+            }
         }
         await newRepositories.remove([branch.name, Branch.main], of: name)
         return try .json(

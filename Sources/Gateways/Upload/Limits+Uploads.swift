@@ -29,7 +29,10 @@ extension Limits {
 
     /// The body of a commit. Clients send only empty files in it, so this is room for 100,000 files.
     static let commitBytesMax = 32 << 20
-    /// The bodies of all commits that run or wait. Each counts with at least `commitBytesMin`, so 512 fit.
+    /// The changes in a commit, and the memory that each takes. So many fit into the queue beside the largest body.
+    static let commitChangesMax = 250_000
+    static let commitChangeBytes = 384
+    /// The bodies and changes of all commits that run or wait. A body counts with at least `commitBytesMin`, so about 500 fit.
     static let commitQueueBytesMax = 128 << 20
     static let commitBytesMin = 256 << 10
     /// Commits that publish at once. Each holds up to 64 MiB of chunks.

@@ -27,6 +27,8 @@ extension Limits {
     static let listingPagesMax = 1_000
     /// All pages together. An entry of the Hub has about 300 bytes.
     static let listingBytesMax = 64 << 20
+    /// The keys and values in one page of a listing. The Hub has 18 for a file.
+    static let listingValuesMax = listedFilesMax * 30
     /// 16 TiB. The sizes of a listing can so be added without an overflow.
     static let listedFileBytesMax: UInt64 = 1 << 44
     /// The longest value of a label, which keeps the name of a branch or a tag.

@@ -65,7 +65,9 @@ struct Listing: Sendable {
 
     /// Reads what `encoded` wrote.
     init(decoding json: ByteBuffer) throws(Fault) {
-        guard let stored = try? Visit.decode(Stored.self, from: json), stored.format == 1 else {
+        guard let stored = try? Visit.decode(Stored.self, from: json, valuesMax: Limits.listingValuesMax),
+            stored.format == 1
+        else {
             throw Fault(what: "is in a form that this release does not know")
         }
         try self.init(commit: stored.commit, milliseconds: stored.milliseconds, entries: stored.files)

@@ -122,7 +122,7 @@ extension Upstream {
             throw fault("sends a list of more than \(Limits.listingBytesMax >> 20) MiB")
         }
         room -= json.readableBytes
-        let value = try await offThePool { try? Visit.decode(type, from: json) }
+        let value = try await offThePool { try? Visit.decode(type, from: json, valuesMax: Limits.listingValuesMax) }
         guard let value else { throw fault("does not send the JSON of a model") }
         return value
     }

@@ -258,11 +258,22 @@ def test_no_guess_replaces_the_task_of_a_long_or_unusual_card(world):
     for number, (matter, encoding, task) in enumerate([
             (f"model-index:\n{result * 1100}{stated}", "utf-8", "fill-mask"), (stated, "utf-16", "fill-mask"),
             (f"model-index:\n{result * 4200}{stated}", "utf-8", None), ("pipeline_tag: *lost\n", "utf-8", None),
-            (f"x: &x\n  {stated}<<: *x\n", "utf-8", None),
+            (f"x: &x\n  {stated}<<: *x\n", "utf-8", "fill-mask"),
             ("language: de\ndatasets: [x]\n", "utf-8", "text-generation")]):
         commit_to(door, f"m{number}", config, inline("README.md", f"---\n{matter}---\n".encode(encoding)))
         same(door.get(f"/api/models/m{number}").json.get("pipeline_tag"), task, f"the task of card {number} is")
     same([each["id"] for each in door.get("/api/models?filter=de&filter=dataset:x").json], ["m5"], "the tags find")
+
+
+def test_a_card_is_read_and_checked_as_yaml(world):
+    door = node_door(world.site())
+    card = f"""---\nx: &x {'x' * 300_000}\ndatasets: [{'*x, ' * 999}]\ntags: ["fran\\xE7ais", 'it''s']\n---\n"""
+    commit_to(door, "m", inline("README.md", card.encode()))
+    same(door.get("/api/models/m").json["tags"], ["français", "it's"], "the tags are")
+    door.request("POST", "/api/validate-yaml", {"content": card})
+    for matter, reason in [("a: b\ntags: [a, b", "not valid YAML"), ("model-index: [a]", "model-index")]:
+        answer = door.request("POST", "/api/validate-yaml", {"content": f"---\n{matter}\n---\n"}, status=400)
+        expect(reason in answer.json["errors"][0]["message"], f"the answer is {answer.body}")
 
 
 def test_a_filter_fails_if_it_cannot_read_a_card(world):
