@@ -89,8 +89,10 @@ package struct ChunkBucket: Sendable {
         }
     }
 
-    /// Throws unless the server answers a read. A listing would not do, because it may be slow while reads work.
-    package func ping() async throws(HoldfastError) { _ = try await vault.get("probes/none", bytesMax: 1 << 10) }
+    /// Throws unless the server answers a read.
+    package func ping() async throws(HoldfastError) {
+        try await vault.asking { () throws(Refusal) in try await (vault.store as? S3Store)?.ping(orRead: "owners/") }
+    }
 
     private func fetch(_ object: BucketObject) async throws(HoldfastError) -> (bytes: ByteBuffer, storedBytes: Int) {
         let name = name(of: object)

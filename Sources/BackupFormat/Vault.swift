@@ -101,7 +101,7 @@ package final class Vault: Sendable {
             .filter { !$0.contains("/") && $0 != RepositoryHead.name }
     }
 
-    func get(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
+    package func get(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
         try await asking { () throws(Refusal) in try await store.get(name, bytesMax: bytesMax) }
     }
 
@@ -152,8 +152,14 @@ package final class Vault: Sendable {
         }
     }
 
-    /// Whether the last write has shown that the store keeps what is deleted or overwritten.
-    var keepsVersions: Bool { (store as? S3Store)?.keepsVersions ?? false }
+    /// Whether the last write has named a version.
+    var keepsVersions: Bool { (store as? S3Store)?.namesVersions ?? false }
+
+    /// Whether the last write and the store's settings both say that it keeps what is deleted or overwritten.
+    func hidesDeletions() async throws(HoldfastError) -> Bool {
+        guard let server = store as? S3Store, server.namesVersions else { return false }
+        return try await asking { () throws(Refusal) in try await server.mayHaveOldVersions() }
+    }
 
     /// What to add to a message about a repository that is gone or damaged.
     package var wayBack: String {
@@ -177,7 +183,7 @@ package final class Vault: Sendable {
         }
     }
 
-    private func asking<Value>(_ body: () async throws(Refusal) -> Value) async throws(HoldfastError) -> Value {
+    func asking<Value>(_ body: () async throws(Refusal) -> Value) async throws(HoldfastError) -> Value {
         if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
         do throws(Refusal) {
             return try await body()

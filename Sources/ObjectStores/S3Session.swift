@@ -47,6 +47,8 @@ final class S3Session: Sendable {
     /// Small requests have their own connections, so that they never wait behind transfers.
     private let clients = (small: HTTPClient(), transfers: HTTPClient())
     let news = Mutex(News())
+    /// The credentials that were used last.
+    private let secrets = Mutex<[String]>([])
     private let knownRoute = Mutex<Route?>(nil)
     /// Whether the server has ever given a final answer.
     private let hasServed = Atomic(false)
@@ -91,7 +93,8 @@ final class S3Session: Sendable {
                 if status == 403 { source.doubt(credentials) }
                 if code == "RequestTimeTooSkewed" { adoptTime(of: answer) }
                 let region = answer.head.headers.first(name: "x-amz-bucket-region")
-                trouble = S3Trouble(status: status, code: code, region: region, at: address)
+                let reason = quoted(S3Document(answer.body)["Message"]?.text ?? "")
+                trouble = S3Trouble(status: status, code: code, reason: reason, region: region, at: address)
             } catch {
                 if error.cause == .tooLarge, request.method == .GET, let name = request.name {
                     throw .tooLarge(name, in: address.description, bytesMax: request.answerBytesMax)
@@ -137,18 +140,32 @@ final class S3Session: Sendable {
 
     func close() { for client in [clients.small, clients.transfers] { client.closeIdle() } }
 
-    /// Whether the server says at the first attempt that a name beside that of the request does not exist.
+    /// Text of the server in quotes, fit for a terminal and a log. It may repeat credentials or a signature, so these
+    /// and all long runs of base64 are left out. Empty text stays empty.
+    func quoted(_ text: String) -> String {
+        var bytes = Array(text.utf8.prefix(StoreLimits.reasonBytesMax * 40))
+        for secret in secrets.withLock({ $0 }) where !secret.isEmpty { bytes.replace(secret.utf8, with: "***".utf8) }
+        let words = bytes.split { $0 <= 0x20 || $0 >= 0x7f }.map { word in
+            let runs = word.split { !$0.isLetterOrDigit && !"+/=%".utf8.contains($0) }
+            return runs.contains { $0.count >= 32 } ? "***" : String(decoding: word, as: UTF8.self)
+        }
+        return words.isEmpty ? "" : "\"\(words.joined(separator: " ").prefix(StoreLimits.reasonBytesMax))\""
+    }
+
+    /// Whether the server says at the first attempt that a name beside that of the request does not exist. Some servers
+    /// say so with a denial.
     private func answers(beside request: Request, _ credentials: S3Credentials, _ route: Route) async -> Bool {
         // A fault of the object may also hit names that begin like its own.
         let name = request.name.map { ($0.split(separator: "/").dropLast() + ["none"]).joined(separator: "/") }
         let other = signed(Request(method: .GET, name: name), with: credentials)
         guard let answer = try? await clients.small.send(other, by: route) else { return false }
-        return S3Document(answer.body)["Code"]?.text == "NoSuchKey"
+        return ["NoSuchKey", "AccessDenied"].contains(S3Document(answer.body)["Code"]?.text)
     }
 
     private func credentials(insteadOf refused: S3Credentials?) async throws(Refusal) -> S3Credentials {
         let credentials = try await source.credentials(insteadOf: refused)
         try credentials.requireFitForHeaders()
+        secrets.withLock { $0 = [credentials.sessionToken ?? "", credentials.secretKey, credentials.accessKey] }
         return credentials
     }
 

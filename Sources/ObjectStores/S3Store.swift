@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Dialling
 internal import Storage
 internal import CAge
@@ -17,7 +18,12 @@ package final class S3Store: ObjectStore {
     private let session: S3Session
     /// False once the server has said that it does not know `If-None-Match`.
     private let knowsConditions = Atomic(true)
+    /// False once it has said that it does not know `x-amz-checksum-sha256`.
+    private let knowsSHA256 = Atomic(true)
     private let hasSeenVersion = Atomic(false)
+    /// The last object for which the server has announced an expiry. `isNew` until `expiringRule` has seen it.
+    private let announced = Mutex<(name: String, rule: String, isNew: Bool)?>(nil)
+    private let rulesDue = Mutex(ContinuousClock.now + StoreLimits.rulesPause)
     /// With `as-of`: the version that each listed object had at that time.
     private let versions = Mutex<[String: String]>([:])
     /// Whether the credentials will expire, with no way to renew them.
@@ -42,17 +48,60 @@ package final class S3Store: ObjectStore {
         session = S3Session(address, credentials: credentials, threads: threads, patience: patience)
     }
 
-    /// Whether the answer to an upload has shown that the bucket keeps what is deleted or overwritten.
-    package var keepsVersions: Bool { hasSeenVersion.load(ordering: .relaxed) }
+    /// Whether the answer to the last upload has named a version. Some servers do so and keep none.
+    package var namesVersions: Bool { hasSeenVersion.load(ordering: .relaxed) }
 
     /// Whether deleted objects may remain, also from before versioning was suspended. If the credentials or the server do
-    /// not allow the question, this is `keepsVersions`.
+    /// not allow the question, this is `namesVersions`.
     package func mayHaveOldVersions() async throws(Refusal) -> Bool {
-        let answer = try await session.send(S3Session.Request(method: .GET, query: ["versioning": ""])) { status, _ in
-            [200, 400, 403, 404, 405, 501].contains(status)
+        guard let settings = try await optional(["versioning": ""])?["VersioningConfiguration"] else {
+            return namesVersions
         }
-        return keepsVersions || ["Enabled", "Suspended"].contains(S3Document(answer.body)["Status"]?.text)
+        return ["Enabled", "Suspended"].contains(settings["Status"]?.text)
     }
+
+    /// Whether `as-of` can list and read a version of this object with these bytes.
+    package func givesVersion(of name: String, with bytes: ByteBuffer) async throws(Refusal) -> Bool {
+        let versions = try await optional(["versions": "", "prefix": address.key(name)])?.all("Version") ?? []
+        for version in versions.suffix(StoreLimits.attemptsMax) {
+            guard let id = version["VersionId"]?.text, version["Size"]?.text == String(bytes.readableBytes),
+                version["LastModified"].flatMap({ UTCTime(rfc3339: $0.text) }) != nil
+            else { continue }
+            let request = S3Session.Request(method: .GET, name: name, query: ["versionId": id])
+            let answer = try await session.send(request) { status, _ in Self.optionalStatuses.contains(status) }
+            if answer.head.status == .ok, answer.body == bytes { return true }
+        }
+        return false
+    }
+
+    /// The ID, in quotes, of a lifecycle rule that deletes current objects here. Unless `isSuspected`, this asks the server
+    /// only after it has announced an expiry with an object, and otherwise seldom, because some servers announce none.
+    package func expiringRule(isSuspected: Bool) async throws(Refusal) -> String? {
+        let last = announced.withLock { last in
+            defer { last?.isNew = false }
+            return last
+        }
+        guard isSuspected || last != nil || rulesDue.withLock({ $0 < .now }) else { return nil }
+        rulesDue.withLock { $0 = .now + StoreLimits.rulesPause }
+        if let last, !last.isNew {
+            // The rule may be gone. If it is not, this read renews the announcement.
+            _ = try await examine(last.name, onlyByte: 0, bytesMax: StoreLimits.agePlainBytesMax)
+            announced.withLock { if $0?.isNew == false { $0 = nil } }
+        }
+        let rules = try await optional(["lifecycle": ""]).map(S3Lifecycle.init)
+        let named = announced.withLock { $0?.rule }.flatMap { rules?.spares($0) == true ? nil : $0 }
+        return (named ?? rules?.rule(expiring: address)).map { session.quoted($0.isEmpty ? "without an ID" : $0) }
+    }
+
+    /// The answer to a question about the bucket; nil if the credentials or the server do not allow it.
+    private func optional(_ query: [String: String]) async throws(Refusal) -> S3Document? {
+        let answer = try await session.send(S3Session.Request(method: .GET, query: query)) { status, _ in
+            Self.optionalStatuses.contains(status)
+        }
+        return answer.head.status == .ok ? S3Document(answer.body) : nil
+    }
+
+    private static let optionalStatuses: [UInt] = [200, 400, 403, 404, 405, 501]
 
     /// The time in the server's newest answer, in seconds since 1970.
     package var serverSeconds: Int? { session.news.withLock { $0.serverSeconds } }
@@ -116,10 +165,43 @@ package final class S3Store: ObjectStore {
             request.query["versionId"] = version
         }
         // Any other 404 comes from a missing bucket or from a wrong server, and says nothing about the object.
-        let answer = try await session.send(request) {
+        return try await read(name, request) {
             $0 == 200 || ($0 == 404 && ($1 == "NoSuchKey" || $1 == "NoSuchVersion"))
+        }?.body
+    }
+
+    /// Throws unless the server answers a read. A listing would not do, because it may be slow while reads work.
+    ///
+    /// - Parameter folder: has small objects. One is read if the server denies names that do not exist.
+    package func ping(orRead folder: String) async throws(Refusal) {
+        let request = S3Session.Request(method: .GET, name: "probes/none")
+        func isAnswer(_ status: UInt, _ code: String) -> Bool { status == 200 || status == 404 && code == "NoSuchKey" }
+        let answer = try await session.send(request) { isAnswer($0, $1) || Self.isDenial($0, $1) }
+        guard answer.head.status == .forbidden else { return }
+        // The owner may replace an object between the listing and the read.
+        for _ in 0..<2 {
+            guard let object = try await list(folder).last else { break }
+            if try await get(object.name, bytesMax: StoreLimits.smallBytesMax) != nil { return }
         }
-        return answer.head.status == .ok ? answer.body : nil
+        _ = try await session.send(request, isFinal: isAnswer)
+    }
+
+    /// Nil if there is no such object. Some servers deny a name that does not exist, so a listing decides then.
+    private func read(_ name: String, _ request: S3Session.Request, isFinal: (UInt, String) -> Bool)
+        async throws(Refusal) -> HTTPAnswer?
+    {
+        var answer = try await session.send(request) { isFinal($0, $1) || Self.isDenial($0, $1) }
+        if answer.head.status == .forbidden {
+            if let listed = try? await list(name), !listed.contains(where: { $0.name == name }) { return nil }
+            // The object may have come meanwhile. Otherwise this throws the denial.
+            answer = try await session.send(request, isFinal: isFinal)
+        }
+        noteExpiry(of: name, in: answer)
+        return answer.head.status == .notFound ? nil : answer
+    }
+
+    private static func isDenial(_ status: UInt, _ code: String) -> Bool {
+        status == 403 && (code == "AccessDenied" || code.isEmpty)
     }
 
     /// Reads the present state of an object, or only one byte, and gives its whole size; nil if there is none.
@@ -131,35 +213,54 @@ package final class S3Store: ObjectStore {
         try ObjectName.check(name)
         var request = S3Session.Request(method: .GET, name: name, answerBytesMax: bytesMax, judgesObject: true)
         request.headers["range"] = offset.map { "bytes=\($0)-\($0)" }
-        let answer = try await session.send(request) {
+        let answer = try await read(name, request) {
             $0 == 200 || ($0 == 404 && $1 == "NoSuchKey") || (offset != nil && ($0 == 206 || $0 == 416))
         }
-        switch answer.head.status {
-        case .notFound: return nil
-        case .ok: return (answer.body, UInt64(answer.body.readableBytes))
-        default:
-            let size = answer.head.headers.first(name: "content-range")?.split(separator: "/").last
-            return (answer.body, size.flatMap { UInt64($0) })
-        }
+        guard let answer else { return nil }
+        if answer.head.status == .ok { return (answer.body, UInt64(answer.body.readableBytes)) }
+        let size = answer.head.headers.first(name: "content-range")?.split(separator: "/").last
+        return (answer.body, size.flatMap { UInt64($0) })
     }
 
     package func put(_ name: String, _ bytes: ByteBuffer, replacing: Bool) async throws(Refusal) {
         try ObjectName.check(name)
         let hash = try await threads.perform { bytes.withUnsafeReadableBytes { SHA256.digest(of: $0).bytes } }
-        var request = S3Session.Request(
-            method: .PUT, name: name, headers: ["x-amz-checksum-sha256": hash.base64], body: bytes, bodyHash: hash)
-        // A bucket with an object lock takes no upload without it.
-        request.headers["x-amz-sdk-checksum-algorithm"] = "SHA256"
-        let isConditional = !replacing && knowsConditions.load(ordering: .relaxed)
-        if isConditional {
-            request.headers["if-none-match"] = "*"
-            let answer = try await session.send(request) { ($0 == 200 && $1.isEmpty) || $0 == 412 || $0 == 501 }
-            if answer.head.status == .ok { return noteVersion(in: answer) }
-            if answer.head.status == .preconditionFailed { throw .taken(name, in: address.description) }
-            request.headers["if-none-match"] = nil
+        var isConditional = !replacing && knowsConditions.load(ordering: .relaxed)
+        var sendsSHA256 = knowsSHA256.load(ordering: .relaxed)
+        // If the server refuses a header, the upload goes without it. What then succeeds is remembered.
+        var learn = {}
+        while true {
+            var request = S3Session.Request(method: .PUT, name: name, body: bytes, bodyHash: hash)
+            if sendsSHA256 {
+                // A bucket with an object lock takes no upload without the second header, or MD5.
+                request.headers = ["x-amz-checksum-sha256": hash.base64, "x-amz-sdk-checksum-algorithm": "SHA256"]
+            } else {
+                request.headers["content-md5"] = try await threads.perform { Self.md5(Array(buffer: bytes)) }
+            }
+            if isConditional { request.headers["if-none-match"] = "*" }
+            let answer = try await session.send(request) { [isConditional, sendsSHA256] status, code in
+                status == 200 && code.isEmpty || isConditional && (status == 412 || status == 501)
+                    || sendsSHA256 && S3Trouble(status: status, code: code, at: address).mayBlameHeaders
+            }
+            switch answer.head.status {
+            case .ok:
+                learn()
+                noteVersion(in: answer)
+                return noteExpiry(of: name, in: answer)
+            case .preconditionFailed: throw .taken(name, in: address.description)
+            default: break
+            }
+            let isNamed = sendsSHA256 && String(buffer: answer.body).lowercased().contains("checksum")
+            if isConditional, answer.head.status == .notImplemented, !isNamed {
+                isConditional = false
+                learn = { self.knowsConditions.store(false, ordering: .relaxed) }
+            } else {
+                sendsSHA256 = false
+                // Any other 400 may pass.
+                let isLasting = isNamed || answer.head.status == .notImplemented
+                learn = { if isLasting { self.knowsSHA256.store(false, ordering: .relaxed) } }
+            }
         }
-        noteVersion(in: try await session.send(request) { $0 == 200 && $1.isEmpty })
-        if isConditional { knowsConditions.store(false, ordering: .relaxed) }
     }
 
     package func delete(_ names: [String]) async throws(Refusal) {
@@ -187,23 +288,38 @@ package final class S3Store: ObjectStore {
         hasSeenVersion.store(!version.isEmpty && version != "null", ordering: .relaxed)
     }
 
+    /// The header is `expiry-date="…", rule-id="…"`, with the ID in percent encoding.
+    private func noteExpiry(of name: String, in answer: HTTPAnswer) {
+        guard let header = answer.head.headers.first(name: "x-amz-expiration"), header.contains("expiry-date") else {
+            return
+        }
+        let id = header.firstRange(of: "rule-id=\"").map { header[$0.upperBound...].prefix { $0 != "\"" } } ?? ""
+        let rule = Percent.decode(id.utf8).map { String(decoding: $0, as: UTF8.self) } ?? String(id)
+        announced.withLock { $0 = (name, rule, isNew: true) }
+    }
+
+    /// In base64; nil for a libcrypto in FIPS mode.
+    private static func md5(_ bytes: [UInt8]) -> String? {
+        var md5 = [UInt8](repeating: 0, count: 16)
+        return cage_md5(bytes, bytes.count, &md5) == 1 ? md5.base64 : nil
+    }
+
     private func delete(batch names: ArraySlice<String>) async throws(Refusal) {
         let request = try await threads.perform { [address] in
             let objects = names.map { "<Object><Key>\(address.key($0))</Key></Object>" }.joined()
             let body = Array("<Delete><Quiet>true</Quiet>\(objects)</Delete>".utf8)
-            // Older servers take only MD5 here, and a libcrypto in FIPS mode has none.
-            var md5 = [UInt8](repeating: 0, count: 16)
-            let hasMD5 = cage_md5(body, body.count, &md5) == 1
+            // Older servers take only MD5 here.
             return S3Session.Request(
                 method: .POST, query: ["delete": ""],
-                headers: hasMD5 ? ["content-md5": md5.base64] : ["x-amz-checksum-sha256": body.sha256.base64],
+                headers: Self.md5(body).map { ["content-md5": $0] } ?? ["x-amz-checksum-sha256": body.sha256.base64],
                 body: ByteBuffer(bytes: body), bodyHash: body.sha256)
         }
         let document = S3Document(try await session.send(request) { status, _ in status == 200 }.body)
         for error in document.all("Error") {
             let code = error["Code"]?.text ?? ""
             if code == "NoSuchKey" { continue }
-            let refusal = S3Trouble(status: 200, code: code, at: address).refusal
+            let reason = session.quoted(error["Message"]?.text ?? "")
+            let refusal = S3Trouble(status: 200, code: code, reason: reason, at: address).refusal
             let key = error["Key"]?.text
             let name = names.first { address.key($0) == key } ?? "An object"
             throw Refusal(

@@ -17,9 +17,13 @@ struct S3Trouble {
     var mayBlameObject = false
     /// Whether other credentials may help.
     var blamesCredentials = false
+    /// Whether the server refuses the form of the request, and the code says no more.
+    var mayBlameHeaders = false
 
-    /// The server has answered with an error. Its own message is never shown, because it may repeat credentials.
-    init(status: UInt, code: String, region: String? = nil, at address: S3Address) {
+    /// The server has answered with an error.
+    ///
+    /// - Parameter reason: the server's own message, from `S3Session.quoted`.
+    init(status: UInt, code: String, reason: String = "", region: String? = nil, at address: S3Address) {
         let (isWord, detail) = (Self.isWord(code), Self.detail(status: status, code: code))
         isBusy = [429, 500, 502, 503, 504].contains(status)
         mayBlameObject = status == 500
@@ -70,11 +74,14 @@ struct S3Trouble {
                 .unavailable, "\(server) has waited too long \(detail). Check the network, and try again.")
             (isTransient, mayHaveHappened) = (true, true)
         case (300..<500, _), (501, _):
-            refusal = Refusal(.unavailable, "\(server) refuses the request \(detail). Check the address.")
+            let advice = reason.isEmpty ? " Check the address." : ""
+            refusal = Refusal(.unavailable, "\(server) refuses the request \(detail)." + advice)
+            mayBlameHeaders = status == 400 || status == 501
         default:
             refusal = Refusal(.unavailable, "\(server) has failed \(detail). Check the server, and try again.")
             (isTransient, mayHaveHappened) = (true, true)
         }
+        if !reason.isEmpty { refusal = Refusal(refusal.code, refusal.message + " The server says: \(reason).") }
     }
 
     /// The status of an error in parentheses, with its code if that is a plain word.

@@ -18,6 +18,10 @@ enum StoreLimits {
     static let strikesTimeMax = Duration.seconds(5)
     /// The size of a page of a listing, or of the answer to a deletion.
     static let pageBytesMax = 8 << 20
+    /// So much of a server's own message is shown.
+    static let reasonBytesMax = 300
+    /// The lifecycle rules are read again after this time. A rule takes a day at least.
+    static let rulesPause = Duration.seconds(600)
     static let deletionsPerRequest = 1000
     /// See `HTTPPatience`.
     static let progressBytesMin = 4 << 10

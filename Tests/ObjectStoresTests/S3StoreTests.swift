@@ -82,6 +82,61 @@ struct S3StoreTests {
         #expect(try await requestCount() == 3)
     }
 
+    @Test func `only a server that refuses SHA-256 gets MD5`() async throws {
+        let sent = "lambda request: sent.append('content-md5' in request.message[2])"
+        try await liar.ask("sent = []; faults((400, 'InvalidRequest'))")
+        try await store.put("a", sample(9), replacing: false)
+        try await liar.ask("liar.hook = \(sent)")
+        try await store.put("b", sample(9), replacing: false)
+        try await liar.ask("liar.knows_sha256 = False")
+        try await store.put("c", sample(9), replacing: false)
+        try await liar.ask("liar.knows_sha256 = True")
+        #expect(await put() == .alreadyExists)
+        #expect(try await liar.ask("sent") == "[False, True, True]")
+    }
+
+    @Test func `an error has the server's reason, without credentials or control characters`() async throws {
+        let message = #"Odd\x1b header by liar-secret \#(String(repeating: "f", count: 64))"#
+        try await liar.ask(
+            "liar.hook = lambda _: (400, b'<Error><Code>Odd</Code><Message>\(message)</Message></Error>')")
+        let error = await refusal { try await store.put("a", sample(9), replacing: false) }
+        #expect(error?.message.hasSuffix(#"(400 Odd). The server says: "Odd header by *** ***"."#) == true)
+    }
+
+    @Test func `a denial means a missing object only if the listing lacks it`() async throws {
+        try await liar.ask("liar.denies_missing = True")
+        try await checkContract(store)
+        try await store.put("folder/a", sample(9), replacing: true)
+        #expect(try await store.examine("folder/b", bytesMax: 9) == nil)
+        try await store.ping(orRead: "folder/")
+        try await liar.ask("liar.hook = lambda request: 'denied' if request.method == 'GET' else None")
+        #expect(await refusal { try await store.get("folder/a", bytesMax: 9) }?.code == .permissionDenied)
+        #expect(await refusal { try await store.ping(orRead: "folder/") }?.code == .permissionDenied)
+        try await liar.ask("liar.hook = lambda request: 'denied'")
+        #expect(await refusal { try await store.get("folder/b", bytesMax: 9) }?.code == .permissionDenied)
+    }
+
+    @Test func `only a rule that deletes our current objects counts as an expiry`() async throws {
+        let (days, old) = ("<Expiration><Days>7</Days></Expiration>", "<NoncurrentVersionExpiration/>")
+        let rules = [
+            ("<Filter/>" + days, true), ("<Prefix>p/chunks/0</Prefix>" + days, true), (old, false),
+            ("<Prefix>p/logs/</Prefix>" + days, false), ("<Filter><Tag><Key>k</Key></Tag></Filter>" + days, false),
+            ("<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>", false),
+        ]
+        for (rule, expires) in rules {
+            try await liar.ask("liar.lifecycle = '<Rule><ID>r 1</ID><Status>Enabled</Status>\(rule)</Rule>'")
+            #expect(try await store.expiringRule(isSuspected: true) == (expires ? #""r 1""# : nil), "\(rule)")
+        }
+        try await liar.ask("liar.expiry_rule = 'r%201'")
+        #expect(await put() == nil)
+        #expect(try await store.expiringRule(isSuspected: false) == nil, "Ceph announces rules for old versions")
+        try await liar.ask("liar.lifecycle = ''")
+        #expect(try await store.expiringRule(isSuspected: false) == #""r 1""#)
+        try await liar.ask("liar.expiry_rule = None")
+        _ = try await store.expiringRule(isSuspected: false)
+        #expect(try await store.expiringRule(isSuspected: false) == nil)
+    }
+
     @Test func `reads and deletions are repeated, but not for ever`() async throws {
         try await liar.ask(#"faults('hang-up', 'internal', b'HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\ncut')"#)
         #expect(try await store.get("a", bytesMax: 9) == nil)

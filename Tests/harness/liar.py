@@ -23,6 +23,14 @@ None, or a fault:
 With `liar.keeps_versions = True` it remembers what each change replaced. Keys in `liar.archived` are listed as GLACIER,
 and can be read only if they are in `liar.thawed` too. The bucket may stand in the path or in the host name.
 
+These settings imitate other servers:
+
+    names_versions = True   sends x-amz-version-id without keeping versions, as Cloudflare R2 does
+    denies_missing = True   answers 403 for a key that does not exist, as older Ceph does with a policy for a prefix
+    knows_sha256 = False    refuses x-amz-checksum-sha256, as Backblaze B2 did
+    expiry_rule = ID        announces in x-amz-expiration that this rule expires the object
+    lifecycle = XML         has these rules. The question for them reaches neither the hook nor the log.
+
 As a program, `liar.py [CERTIFICATE KEY]` prints its port. Each line of its input is then Python code, with `liar` and
 `faults(...)` at hand, and is answered with one line. It ends with its input.
 """
@@ -75,6 +83,8 @@ class Liar:
         self.objects = {}  # key → bytes
         self.keeps_versions, self.versions = False, []  # (key, time, bytes or None), oldest first
         self.archived, self.thawed = set(), set()
+        self.names_versions, self.denies_missing, self.knows_sha256 = False, False, True
+        self.expiry_rule, self.lifecycle = None, ""
         self.requests = []
         self.hook = None
         self.page_size = 1000
@@ -119,6 +129,8 @@ class Liar:
             return 200, self.list_versions(request.prefix, query)
         if request.method == "GET" and request.name in self.archived - self.thawed:
             return 403, "InvalidObjectState"
+        if request.method == "GET" and self.denies_missing and request.name not in self.objects:
+            return 403, "AccessDenied"
         if request.method == "GET":
             return (200, spoil(self.objects[request.name], fault)) if request.name in self.objects else (404, "NoSuchKey")
         if request.method == "PUT":
@@ -242,6 +254,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         bucket, _, name = whole[1:].partition("/")
         if error := self.flaw(path, query, body) or (bucket != liar.bucket and (404, "NoSuchBucket")):
             return self.answer(*error)
+        if "lifecycle" in query:
+            rules = f"<LifecycleConfiguration>{liar.lifecycle}</LifecycleConfiguration>".encode()
+            return self.answer(*((200, rules) if liar.lifecycle else (404, "NoSuchLifecycleConfiguration")))
         if self.command in ("POST", "DELETE"):
             names = [name] if name else re.findall("<Key>(.*?)</Key>", body.decode())
             if not 1 <= len(names) <= 1000:
@@ -292,8 +307,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         if content_range:
             self.send_header("Content-Range", content_range)
-        if self.server.liar.keeps_versions and self.command == "PUT" and status == 200:
-            self.send_header("x-amz-version-id", str(len(self.server.liar.versions) - 1))
+        liar = self.server.liar
+        if (liar.keeps_versions or liar.names_versions) and self.command == "PUT" and status == 200:
+            self.send_header("x-amz-version-id", str(len(liar.versions) - 1))
+        if liar.expiry_rule and "?" not in self.path and status in (200, 206):
+            self.send_header("x-amz-expiration", f'expiry-date="Fri, 21 Dec 2040 00:00:00 GMT", rule-id="{liar.expiry_rule}"')
         self.end_headers()
         self.wfile.write(body)
 
@@ -315,11 +333,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
         digest = hashlib.sha256(body).digest()
         if header("x-amz-content-sha256") != digest.hex():
             return 400, "XAmzContentSHA256Mismatch"
+        if header("x-amz-checksum-sha256") and not liar.knows_sha256:
+            return 400, b"<Error><Code>InvalidArgument</Code><Message>Unsupported header 'x-amz-checksum-sha256'</Message></Error>"
         if self.command in ("PUT", "POST"):
             name, digest = ("content-md5", hashlib.md5(body).digest()) if header("content-md5") else ("x-amz-checksum-sha256", digest)
             if header(name) != base64.b64encode(digest).decode():
                 return 400, "BadDigest"
-        if self.command == "PUT" and liar.keeps_versions and header("x-amz-sdk-checksum-algorithm") != "SHA256":
+        if self.command == "PUT" and liar.keeps_versions and not header("content-md5") and header("x-amz-sdk-checksum-algorithm") != "SHA256":
             return 400, "InvalidRequest"  # as with an object lock
         return None
 
