@@ -56,7 +56,8 @@ struct SnapshotCommand: ParsableCommand {
         if summary.chunks == 0 {
             models = "none"
         } else if summary.chunkBytes != nil, summary.missingChunks > 0 {
-            models += ", INCOMPLETE: \(summary.missingChunks) of \(summary.chunks) parts are missing"
+            models += summary.lackingModels.isEmpty ? ", but " : ", INCOMPLETE: "
+            models += "\(summary.missingChunks) of \(summary.chunks) parts are missing"
         }
         var lines = [
             headline, "cluster     \(summary.cluster), at revision \(summary.revision)",
@@ -128,6 +129,8 @@ struct SnapshotCommand: ParsableCommand {
         var withoutModels = false
         @Flag(help: "Save what one node has, even if it lacks the newest writes.")
         var stale = false
+        @Flag(help: "If the cluster has lost parts of versions, save all the rest.")
+        var allowIncomplete = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -136,7 +139,8 @@ struct SnapshotCommand: ParsableCommand {
             do {
                 summary = try await global.withStore(showing: "snapshot save") { store, progress in
                     try await store.saveSnapshot(
-                        to: file, withChunks: !withoutModels, consistency: stale ? .stale : .linearizable
+                        to: file, withChunks: !withoutModels, consistency: stale ? .stale : .linearizable,
+                        allowsIncomplete: allowIncomplete
                     ) { progress.note("\($0.doneObjects) of \($0.objects) parts") }
                 }
             } catch let error as HoldfastError where error.details["file"] != nil {
@@ -169,8 +173,13 @@ struct SnapshotCommand: ParsableCommand {
             let summary = try await SnapshotCommand.onDisk("snapshot inspect", json: global.json) { [file] in
                 try await HoldfastNode.inspectSnapshot(at: file)
             }
+            let lacking = summary.lackingModels
+            let verdict = lacking.isEmpty ? "is undamaged" : "is incomplete"
             SnapshotCommand.show(
-                "\(file) (\(Units.bytes(summary.fileBytes))) is undamaged.", file, summary, json: global.json)
+                "\(file) (\(Units.bytes(summary.fileBytes))) \(verdict).", file, summary, json: global.json)
+            guard !lacking.isEmpty else { return }
+            SnapshotCommand.warn(lacking, "The file lacks these versions, because the cluster had lost parts of them")
+            throw ExitCode(ExitStatus.failed)
         }
     }
 

@@ -113,7 +113,11 @@ def test_a_snapshot_tells_of_an_orphan_that_it_lacks(world):
     drop_cache(old, old.nodes[0])
     home.liar.change(dict.fromkeys(objects))
     file = old.path("saved")
-    same(old.json("snapshot", "save", file, "--stale")["lackingModels"], ["an orphan"], "the file lacks")
+    old("snapshot", "save", file, "--stale", status=1, says="lacks parts of an orphan")
+    same(list(file.parent.glob(file.name + "*")), [], "the files are")
+    saved = old.json("snapshot", "save", file, "--stale", "--allow-incomplete")
+    same(saved["lackingModels"], ["an orphan"], "the file lacks")
+    old("snapshot", "inspect", file, status=1, says="is incomplete")
     old("snapshot", "restore", file, "--data", old.path("restored"), "--listen", "127.0.0.1:1", says="an orphan")
 
 

@@ -9,19 +9,18 @@ extension Store {
     /// Saves the present state into one file: every key with its history, and the models with their bytes. The file
     /// contains everything that was acknowledged before the call, and gets its name once it is whole and durable.
     ///
-    /// If no member has a chunk, the save goes on. `SnapshotSummary.lackingModels` names the versions that need the
-    /// chunk.
-    ///
     /// - Parameters:
     ///   - withChunks: false leaves the models' bytes out. They are most of the file. A cluster restored from such a file
     ///     has no bytes of any model.
     ///   - consistency: `.stale` saves what one node has, also at a standby or without a quorum. The file may then lack
     ///     the newest writes.
+    ///   - allowsIncomplete: saves the rest if the cluster has lost parts of versions. `SnapshotSummary.lackingModels`
+    ///     names them. Otherwise this throws `corrupted`, and leaves no file.
     /// - Throws: `alreadyExists` if there is a file at `path`; `unavailable` where no node can be reached, `corrupted` if what came is not
     ///   what the node named. If the file cannot be written, the error has the detail `file`.
     public func saveSnapshot(
         to path: String, withChunks: Bool = true, consistency: ReadConsistency = .linearizable,
-        progress: Backups.Progress? = nil
+        allowsIncomplete: Bool = false, progress: Backups.Progress? = nil
     ) async throws(HoldfastError) -> SnapshotSummary {
         guard access(path, F_OK) != 0 else {
             throw HoldfastError(.alreadyExists, "The file \(path) exists already. Choose another name.")
@@ -40,6 +39,12 @@ extension Store {
                 let backup = try await repository.backUp(
                     draft, options, toleratesLoss: true, progress: BackupMeter(progress))
                 var summary = try await SnapshotFile(repository: repository, backup: backup).summary()
+                guard summary.lackingModels.isEmpty || allowsIncomplete else {
+                    throw HoldfastError(
+                        .corrupted,
+                        "Nothing was saved, because the cluster lacks parts of \(summary.lackingModels.inWords). Push that "
+                            + "again. To save all the rest now, add --allow-incomplete.")
+                }
                 summary.fileBytes = try await SnapshotFile.onDisk(path, finishing: file)
                 return summary
             }
@@ -51,7 +56,8 @@ extension Store {
 }
 
 extension HoldfastNode {
-    /// Reads a snapshot file and checks every byte of it. Changes nothing.
+    /// Reads a snapshot file and checks every byte of it. Changes nothing. `SnapshotSummary.lackingModels` names the
+    /// versions that the cluster had lost when it was saved.
     ///
     /// - Throws: `notFound`, or `corrupted` for a file that is damaged, cut off or no snapshot.
     public static func inspectSnapshot(at path: String) async throws(HoldfastError) -> SnapshotSummary {
