@@ -50,7 +50,7 @@ tests:
         values: 1x19
       - series: 'holdfast_site_role{job="holdfast", site="west", instance="b", role="standby"}'
         values: 1x19
-      - series: 'holdfast_condition{job="holdfast", site="west", instance="b", id="site-silent", severity="warning"}'
+      - series: 'holdfast_condition{job="holdfast", site="west", instance="b", id="site-silent", severity="critical"}'
         values: 0x9 1x9
     alert_rule_test:
       - {alertname: HoldfastNoLeader, eval_time: 9m, exp_alerts: []}
@@ -62,6 +62,7 @@ tests:
               summary: The site has no leader that answers. It has lost its quorum, or all its nodes.
               command: holdfast status
       - {alertname: HoldfastPrimaryDown, eval_time: 9m, exp_alerts: []}
+      - {alertname: HoldfastCriticalCondition, eval_time: 11m, exp_alerts: []}
       - alertname: HoldfastPrimaryDown
         eval_time: 11m
         exp_alerts:

@@ -87,7 +87,7 @@ groups:
 
       # The label `instance` is dropped, so that a change of leader does not begin the wait anew.
       - alert: HoldfastCriticalCondition
-        expr: max by (job, site, id) (holdfast_condition{severity="critical"}) == 1
+        expr: max by (job, site, id) (holdfast_condition{severity="critical", id!="site-silent"}) == 1
         for: 1m
         labels: {severity: critical}
         annotations:

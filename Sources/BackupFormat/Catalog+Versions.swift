@@ -39,6 +39,9 @@ extension BackupManifest {
     /// Whether it goes without the bytes of this version, if it lists the version.
     package func leavesOut(_ version: StoredVersion) -> Bool { VersionLife(version).isLeftOut(by: leftOut) }
 
+    /// Whether it was asked to leave models out, and holds none.
+    package var leavesOutEveryModel: Bool { versions == 0 && !patterns.isEmpty }
+
     /// What it leaves out on request.
     var patterns: [String] { exclude.filter { !$0.contains("@") } }
 

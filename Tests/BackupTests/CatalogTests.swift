@@ -234,7 +234,7 @@ import Testing
             return repository.conditions(at: now).map(\.id)
         }
         #expect(conditions { _ in } == [])
-        #expect(conditions { ($0.standing, $0.addedMilliseconds) = (.init(), now) } == [])
+        #expect(conditions { ($0.standing, $0.addedMilliseconds) = (.init(), now) } == ["backup-missing"])
         #expect(conditions { $0.standing.newestMilliseconds = now - 37 * hour } == ["backup-old"])
         #expect(conditions { $0.standing.provenMilliseconds = ["metadata": now] } == ["backup-unproven"])
         #expect(conditions { $0.standing.failures = ["archive": "full"] } == ["backup-failed"])

@@ -138,6 +138,8 @@ public struct BackupRepository: Codable, Sendable {
         /// How many versions the last backup lacks at least; nil unless it is incomplete.
         public var lackingVersions: Int?
         package var holdings: [BackupHolding]?
+        /// True if the newest backup leaves out every model, and else nil.
+        package var isWithoutModels: Bool?
         /// The backups and marks of the present timeline are known to be the cluster's own up to this revision.
         package var ownThroughRevision: UInt64?
 

@@ -428,6 +428,7 @@ extension BackupRepository.Standing {
         (newest, newestMilliseconds, durationMilliseconds, bytes) = (
             last?.id, last?.time, last?.milliseconds, last?.bytes
         )
+        isWithoutModels = last?.leavesOutEveryModel == true ? true : nil
         provenMilliseconds = shared.provenMilliseconds(of: owner, exclude: schedule.exclude)
         lackingVersions = own.last(where: schedule.isTried).flatMap { $0.lacking.isEmpty ? nil : $0.lacking.count }
         holdings = own.isEmpty ? nil : shared.holdings(of: owner)

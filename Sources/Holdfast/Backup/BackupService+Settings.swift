@@ -268,6 +268,19 @@ extension BackupService {
     }
 }
 
+extension [BackupRepository] {
+    /// The condition of a cluster that has models and no bucket, if its backups have none of them.
+    var lackOfModels: Condition? {
+        let own = filter(\.isOwn)
+        guard let first = own.first,
+            own.allSatisfy({ $0.schedule.exclude.contains("*") || $0.standing.isWithoutModels == true })
+        else { return nil }
+        return Condition(
+            .backupMissing, node: nil, "The backups leave out every model, and there is no bucket that has them.",
+            "holdfast backup schedule set --repository \(first.name) --exclude ''")
+    }
+}
+
 extension BackupRepository {
     /// What is wrong with this repository. The texts name no model and no address, because more people may see a status
     /// than may see the backups.
@@ -302,11 +315,14 @@ extension BackupRepository {
         let proof =
             proven.map { "The newest proven backup in '\(name)' is \(age($0)) old." }
             ?? "No backup in '\(name)' is proven."
-        if schedule.everySeconds > 0, isOlder(standing.newestMilliseconds, than: schedule.everySeconds * 3 / 2) {
-            let newest = standing.newestMilliseconds.map {
-                "The newest backup in '\(name)' is \(age($0)) old. \(proof)"
+        if standing.newestMilliseconds == nil {
+            if !schedule.isPaused {
+                add(.backupMissing, "'\(name)' has no backup yet.", "holdfast backup run --repository \(name)")
             }
-            add(.backupOld, newest ?? "'\(name)' has no backup yet.")
+        } else if let newest = standing.newestMilliseconds, schedule.everySeconds > 0,
+            isOlder(newest, than: schedule.everySeconds * 3 / 2)
+        {
+            add(.backupOld, "The newest backup in '\(name)' is \(age(newest)) old. \(proof)")
         } else if schedule.everySeconds > 0, schedule.verifySeconds > 0,
             isOlder(proven, than: (schedule.everySeconds + schedule.verifySeconds) * 3 / 2)
         {

@@ -298,7 +298,10 @@ final class BackupService: Sendable {
     var conditions: [Condition] {
         guard isInCharge else { return [] }
         let now = WallClock.milliseconds
-        let all = repositories.flatMap { $0.conditions(at: now) }
+        var all = repositories.flatMap { $0.conditions(at: now) }
+        if node.state.bucket == nil, node.state.publishedRevision > 0, let lack = repositories.lackOfModels {
+            all.append(lack)
+        }
         // A status has one condition of each kind.
         return ConditionFacts.Kind.allCases.compactMap { kind in
             let same = all.filter { $0.id == kind.rawValue }

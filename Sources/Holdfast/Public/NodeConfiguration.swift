@@ -142,7 +142,8 @@ public struct NodeConfiguration: Sendable {
     public var webHandler: (@Sendable (Store) -> WebHandler)?
 
     /// Hears of each condition of the cluster that begins or ends, in order, with the name of the cluster. If all members
-    /// have one, only one of them hears of a change. What it throws becomes an event. It must end when it is cancelled.
+    /// have one, only one of them hears of a change. If it throws, it hears of that change again, until it returns. It
+    /// must end when it is cancelled.
     public var onConditionChange: (@Sendable (_ event: ClusterEvent, _ cluster: String) async throws -> Void)?
 
     /// A configuration of `kind` with every default.

@@ -39,6 +39,7 @@ final class NodeParts: Sendable {
     let failedRollouts = Mutex<[Rollout]>([])
     let layers = LayerHashing()
     let conditionLog = Mutex(ConditionLog())
+    let revisionAges = Mutex(RevisionAges())
     /// The kinds of condition that the last regular look found.
     let loggedConditions = Mutex<Set<String>>([])
     /// The members without a connection at the last regular look. Only the control loop may ask `peers` for them.

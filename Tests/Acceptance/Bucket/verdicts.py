@@ -175,8 +175,10 @@ def test_leaving_warns_of_backups_without_models(world):
     site, _, _ = owner_of(world, "m@1", settings=QUICK)
     site.adopt(world.folder(), "--exclude", "*")
     site("bucket", "leave", says="backup schedule set --repository main --exclude ''")
+    condition(site, "backup-missing", says="leave out every model")
     site("backup", "schedule", "set", "--repository", "main", "--exclude", "")
     same(site.back_up()["versions"], 1, "the number of saved versions is")
+    no_condition(site, "backup-missing")
 
 
 def test_leaving_at_a_standby_leaves_the_standbys_bucket(world):

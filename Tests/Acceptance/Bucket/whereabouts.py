@@ -79,7 +79,7 @@ def test_the_status_says_where_the_versions_are_and_names_all_that_cannot_be_pul
 
 
 def test_a_standby_that_cannot_read_its_bucket_does_not_take_over(world):
-    """The primary tells of it. A paused link is a fault too, and a restored primary misses its standby."""
+    """The primary tells of it. A paused link is a warning, and a restored primary misses its standby."""
     primary, standby = world.site(), world.site(settings=QUICK)
     home = Home(standby)
     follow(standby, primary)
@@ -91,7 +91,8 @@ def test_a_standby_that_cannot_read_its_bucket_does_not_take_over(world):
     shows(primary, "summary", "Everything works")
     same(places(primary, "m@1")["site"], ("whole", True), "the other site is")
     standby("site", "pause")
-    shows(standby, "summary", "but see below: Other site.")
+    for site in (standby, primary):
+        shows(site, "level", "warning")
     standby("site", "resume")
     shows(primary, "summary", "Everything works")
 

@@ -134,9 +134,24 @@ def test_one_node_keeps_its_events_and_tells_of_a_failed_alert(world):
     expect(not (store / "events").exists(), "a local store has made a file of events")
 
 
+def test_an_alert_is_repeated_until_it_is_delivered(world):
+    """The receiver is down for longer than the node that has the alert lives."""
+    alerts, receiver = Alerts(world), world.path("receiver")
+    site = world.site(settings={"alertCommand": f"test -e {receiver} && {alerts.command}"})
+    node = site.nodes[0]
+    pause_backups(world, site)
+    eventually("the failure was saved", lambda: (file := node.directory / "events/list").exists()
+               and "alert-failed" in file.read_text())
+    node.kill()
+    site.start(node)
+    receiver.touch()
+    eventually("the alert was delivered", lambda: "alert-delivered" in [each["kind"] for each in events(site)])
+    same(alerts.states("backup-stopped"), ["began"], "the alerts are")
+
+
 @pytest.mark.long
 def test_one_follower_alerts_for_all_and_survives_a_hanging_command(world):
-    """The other members have no command. The first call hangs, is ended, and holds back no later alert."""
+    """The other members have no command. The first call hangs, is ended and repeated, and holds back no other."""
     alerts, site = Alerts(world), world.site(3)
     leader = site.leader()
     node, other = (each for each in site.nodes if each is not leader)
@@ -148,3 +163,4 @@ def test_one_follower_alerts_for_all_and_survives_a_hanging_command(world):
     eventually("the command was ended", lambda: "did not end within" in site("events").text)
     other.kill()
     alerts.wait("began", "node-silent", other.number)
+    alerts.wait("began", "backup-stopped")

@@ -129,5 +129,5 @@ def test_a_dead_primary_site_pages(world):
         wanted.add(("HoldfastRecoveryPointBeyondGoal", "west"))
     until("the dead primary paged", lambda: server.pages() >= wanted, 400, pause=0.5)
     expect(("HoldfastNoLeader", "west") not in server.pages(), "the standby has a leader")
-    eventually("the standby ran its command", lambda: '"id":"site-silent"' in alerts.read_text())
+    eventually("the standby ran its command", lambda: '"id":"site-silent","severity":"critical"' in alerts.read_text())
     west("events", says="This site is the standby")

@@ -1,3 +1,4 @@
+import NIOCore
 import ReplicaCore
 import Testing
 import Transport
@@ -47,6 +48,8 @@ import Transport
         found += site { $0.peerRole = .fenced }.conditions
         found += site { ($0.link, $0.linkFault) = (.unreachable, SiteLink.recovered) }.conditions
         found += ConditionFacts(node: 2, cluster: .init(lostVersions: [("m", "1")], isLastMember: true)).conditions
+        let slow = site { ($0.peerRole, $0.peerRevision) = (.standby, 3) }
+        found += ConditionFacts(node: 2, cluster: .init(site: slow, overdueRevision: 4)).conditions
         var repository = BackupRepository(
             name: "main", url: "", schedule: BackupSchedule(), isOwn: true, deletes: true, addedMilliseconds: 0,
             standing: .init())
@@ -55,6 +58,8 @@ import Transport
         found += repository.conditions(at: 1 << 40)
         repository.standing = .init()
         (repository.standing.newestMilliseconds, repository.standing.restorableMilliseconds) = (1 << 40, 0)
+        found += repository.conditions(at: 1 << 40)
+        repository.standing.newestMilliseconds = 0
         found += repository.conditions(at: 1 << 40)
         repository.isOwn = false
         found += repository.conditions(at: 0)
@@ -73,6 +78,42 @@ import Transport
         #expect(found.allSatisfy { $0.text.hasSuffix(".") })
         let sound = ConditionFacts(node: 2, cluster: .init(featureVersion: 2, knownFeatureVersion: 2, site: site()))
         #expect(sound.conditions.isEmpty)
+    }
+
+    @Test func `a silent primary is critical, and a silent standby or a paused link is a warning`() {
+        func severities(_ role: SiteStatus.Role, _ link: SiteStatus.Link) -> [Condition.Severity] {
+            site { ($0.role, $0.link, $0.recoveryPointSeconds) = (role, link, 1) }.conditions.map(\.severity)
+        }
+        #expect(severities(.standby, .unreachable) == [.critical])
+        #expect(severities(.primary, .unreachable) == [.warning])
+        #expect(severities(.primary, .paused) + severities(.standby, .paused) == [.warning, .warning])
+    }
+
+    @Test func `a standby lags if it lacks old writes, and not if it is always a few behind`() {
+        var ages = RevisionAges()
+        let start = NIODeadline.uptimeNanoseconds(0)
+        for second: Int64 in 1...3_600 { ages.note(UInt64(second), at: start + .seconds(second)) }
+        func lags(at revision: UInt64) -> Bool {
+            site { ($0.peerRole, $0.peerRevision) = (.standby, revision) }.isLagging(overdue: ages.overdue)
+        }
+        #expect([3_599, 3_299, 3_298].map(lags) == [false, false, true])
+        ages.note(3_000, at: start + .seconds(3_601))
+        #expect(!lags(at: 2_999), "The revisions that a site has given up do not count.")
+        let standbys = [300.0, 301].map { seconds in site { ($0.role, $0.recoveryPointSeconds) = (.standby, seconds) } }
+        #expect(standbys.map { $0.isLagging(overdue: 0) } == [false, true])
+    }
+
+    @Test func `backups lack the models only if no repository saves any`() {
+        func repository(without exclude: [String], holdsNone: Bool? = nil) -> BackupRepository {
+            var repository = BackupRepository(
+                name: "main", url: "", schedule: BackupSchedule(), isOwn: true, deletes: true, addedMilliseconds: 0,
+                standing: .init())
+            (repository.schedule.exclude, repository.standing.isWithoutModels) = (exclude, holdsNone)
+            return repository
+        }
+        let (bare, partial) = (repository(without: ["*"]), repository(without: ["scratch/*"]))
+        let cases = [[bare], [repository(without: ["team/*"], holdsNone: true)], [partial], [bare, partial], []]
+        #expect(cases.map { $0.lackOfModels?.severity } == [.warning, .warning, nil, nil, nil])
     }
 
     @Test func `only a node that is silent for long, and has no successor, is to be replaced`() throws {

@@ -49,8 +49,10 @@ struct ConditionFacts: Sendable {
         case sitePaused = "site-paused"
         case siteReplaced = "site-replaced"
         case standbyBehind = "standby-behind"
+        case standbyLagging = "standby-lagging"
         case noStandby = "no-standby"
         case lossUnknown = "loss-unknown"
+        case backupMissing = "backup-missing"
         case backupOld = "backup-old"
         case backupUnproven = "backup-unproven"
         case backupFailed = "backup-failed"
@@ -69,10 +71,12 @@ struct ConditionFacts: Sendable {
         case followersLagging = "followers-lagging"
         case rolloutFailed = "rollout-failed"
 
+        /// At a standby, `siteSilent` is critical instead.
         var severity: Condition.Severity {
             switch self {
             case .renewalFailed, .followersFailing, .followersLagging, .rolloutFailed: .warning
-            case .automationPaused, .bucketLeaving: .info
+            case .automationPaused, .sitePaused, .standbyLagging, .backupMissing: .warning
+            case .bucketLeaving: .info
             case .bucketUnavailable: .critical
             case .bucketDamaged, .bucketReadOnly, .bucketShared, .bucketNotHeld, .bucketGrowing: .warning
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
@@ -89,7 +93,7 @@ struct ConditionFacts: Sendable {
                 .warning
             case .manyRefusals, .massDeletion, .massDownload: .warning
             case .changingMembers, .joining, .waitsForPartner, .incomplete, .upgradeUnfinished, .siteSeeding,
-                .sitePaused, .standbyBehind, .lastMember:
+                .standbyBehind, .lastMember:
                 .info
             }
         }
@@ -151,6 +155,8 @@ struct ConditionFacts: Sendable {
         var knownFeatureVersion: UInt32 = 0
         /// Nil if the cluster belongs to no pair of sites.
         var site: SiteStatus?
+        /// See `RevisionAges.overdue`.
+        var overdueRevision: UInt64 = 0
         /// See `SiteRecord.hasLostPeer`.
         var hasLostPeer = false
         /// Published versions with a chunk that no member has.
@@ -263,6 +269,12 @@ struct ConditionFacts: Sendable {
                 .noStandby, node: nil,
                 "This cluster had a second site before it was restored, and has none now. Enroll a new standby.",
                 "holdfast site enroll")
+        }
+        if cluster.site?.isLagging(overdue: cluster.overdueRevision) == true {
+            add(
+                .standbyLagging, node: nil,
+                "The standby lacks writes that are more than \(RevisionAges.lagSecondsMax / 60) minutes old. "
+                    + "A failover would lose them.", "holdfast site status")
         }
         found += cluster.endingTokens
         if let site = cluster.site { found += site.conditions }

@@ -1,4 +1,5 @@
 internal import ChunkReplication
+internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
 internal import Storage
@@ -21,6 +22,7 @@ extension NodeParts {
         let connected = peers.connected.subtracting(spares.missing)
         let others = state.now.members.everyone.filter { $0 != identity.node && !connected.contains($0) }
         silentMembers.withLock { $0 = others }
+        revisionAges.withLock { $0.note(state.now.applied.revision, at: .now()) }
         space.note(isStandby: state.now.site.role == .standby)
         let found = facts.conditions
         conditionLog.withLock { $0.update(found, now: WallClock.milliseconds) }
@@ -62,7 +64,7 @@ extension NodeParts {
                 areHistoriesTied: now.isFeedTied, isChangingMembers: now.members.isJoint, joining: growth.joining,
                 featureVersion: now.featureVersion, knownFeatureVersion: seal.known,
                 site: now.site.role == .alone ? nil : site.knownStatus(now.site, at: now.applied.revision),
-                hasLostPeer: now.site.hasLostPeer,
+                overdueRevision: revisionAges.withLock { $0.overdue }, hasLostPeer: now.site.hasLostPeer,
                 lostVersions: lost.map { ($0.name, $0.version) }, lostCommit: lost.first?.fetched?.commit,
                 isLastMember: now.members.everyone.count == 1 && now.roster.hasShrunk,
                 spareAdvice: spareAdvice, automation: automation)

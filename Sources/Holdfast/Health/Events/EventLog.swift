@@ -17,6 +17,7 @@ final class EventLog: Sendable {
         var events: [ClusterEvent] = []
         var marks: [UInt64: UInt64] = [:]
         var isSaved = true
+        var alerts = AlertQueue()
     }
 
     /// An event has about 300 bytes, so the file has about 300 KB. It is written whole, at most once a second.
@@ -24,8 +25,6 @@ final class EventLog: Sendable {
     /// `PrivateFile` reads no more.
     private static let fileBytesMax = 1 << 20
     private static let textScalarsMax = 1_000
-    /// The alerts that may wait for a slow receiver. With more, the oldest is dropped.
-    private static let alertsMax = 256
 
     /// False for a local store, which records nothing.
     let isKept: Bool
@@ -36,7 +35,6 @@ final class EventLog: Sendable {
     private let state = Mutex(State())
     /// Held while the file is written, on a thread that may block.
     private let writing = Mutex(())
-    private let alerts = AsyncStream.makeStream(of: ClusterEvent.self, bufferingPolicy: .bufferingNewest(alertsMax))
     private let startMilliseconds = WallClock.milliseconds
 
     init(directory: DataDirectory, configuration: NodeConfiguration, logger: Logger) {
@@ -65,14 +63,14 @@ final class EventLog: Sendable {
     /// Adds an event from any thread, without waiting. It is saved within a second.
     func note(
         kind: String, _ text: String, reasons: [String] = [], isAutomatic: Bool = false,
-        about condition: Condition? = nil
+        about condition: Condition? = nil, alertNumber: UInt64? = nil
     ) {
         guard isKept else { return }
         func cut(_ text: String) -> String { String(text.unicodeScalars.prefix(Self.textScalarsMax)) }
         let now = WallClock.milliseconds
         var event = ClusterEvent(
             timeMilliseconds: now, node: identity.node, number: 0, kind: kind, isAutomatic: isAutomatic,
-            text: cut(text), reasons: reasons.map(cut), condition: condition)
+            text: cut(text), reasons: reasons.map(cut), condition: condition, alertNumber: alertNumber)
         if let condition {
             event.condition?.text = cut(condition.text)
             event.isAlerted = alert != nil
@@ -99,7 +97,7 @@ final class EventLog: Sendable {
             state.events.append(event)
             state.isSaved = false
             guard alert != nil, isDue(event) else { continue }
-            if case .dropped(let old) = alerts.continuation.yield(event) {
+            if let old = state.alerts.add(event) {
                 logger.warning("Too many alerts wait, so this node dropped one.", metadata: ["alert": "\(old.text)"])
             }
         }
@@ -168,17 +166,36 @@ final class EventLog: Sendable {
 
     // MARK: Alerts
 
-    /// Hands the changes of conditions to `onConditionChange`, one after the other, until the task is cancelled.
+    /// Takes up the alerts that have failed here before a restart. The node that watches takes up those of all members.
+    func resumeAlerts(isWatching: Bool) {
+        guard alert != nil else { return }
+        state.withLock { state in
+            let events = state.events
+            state.alerts.follow(events, failedAt: isWatching ? nil : identity.node)
+        }
+    }
+
+    /// Hands the changes of conditions to `onConditionChange` until it has taken each, or the task is cancelled.
     func keepAlerting() async {
         guard let alert else { return }
-        for await event in alerts.stream where !Task.isCancelled {
-            do {
-                try await alert(event, identity.cluster)
-            } catch {
-                let text = "Node \(identity.node) could not send an alert about \(event.condition?.id ?? "")."
-                let reason = (error as? HoldfastError)?.message ?? "\(error)"
-                logger.warning("\(text)", metadata: ["reason": "\(reason)"])
-                note(kind: "alert-failed", text, reasons: [reason])
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            while !Task.isCancelled, let event = state.withLock({ $0.alerts.next(at: .now()) }) {
+                let subject = "alert about \(event.condition?.id ?? "")"
+                do {
+                    try await alert(event, identity.cluster)
+                    // First the event, or `resumeAlerts` could bring the alert back.
+                    if state.withLock({ $0.alerts.hasFailed(event) }) {
+                        let text = "Node \(identity.node) sent the \(subject) that had failed."
+                        note(kind: AlertQueue.delivered, text, alertNumber: event.number)
+                    }
+                    state.withLock { $0.alerts.remove(event) }
+                } catch {
+                    guard state.withLock({ $0.alerts.noteFailure(of: event, at: .now()) }) else { continue }
+                    let text = "Node \(identity.node) could not send an \(subject), and keeps trying."
+                    let reason = (error as? HoldfastError)?.message ?? "\(error)"
+                    logger.warning("\(text)", metadata: ["reason": "\(reason)"])
+                    note(kind: AlertQueue.failed, text, reasons: [reason], alertNumber: event.number)
+                }
             }
         }
     }
@@ -188,6 +205,11 @@ final class EventLog: Sendable {
 struct ConditionKey: Hashable {
     var id: String
     var node: UInt64?
+}
+
+extension ClusterEvent {
+    /// Nil unless a condition began or ended.
+    var conditionKey: ConditionKey? { condition.map { ConditionKey(id: $0.id, node: $0.node) } }
 }
 
 extension [ClusterEvent] {
@@ -208,9 +230,8 @@ extension [ClusterEvent] {
     /// The events of the conditions that have begun and not ended.
     var beginnings: [ConditionKey: ClusterEvent] {
         reduce(into: [:]) { begun, event in
-            guard let condition = event.condition else { return }
-            begun[ConditionKey(id: condition.id, node: condition.node)] =
-                event.kind == ClusterEvent.conditionBegan ? event : nil
+            guard let key = event.conditionKey else { return }
+            begun[key] = event.kind == ClusterEvent.conditionBegan ? event : nil
         }
     }
 }

@@ -13,11 +13,11 @@ struct EventWatch {
 
     /// A condition begins or ends when so many looks in a row agree. An election or a quick restart alerts nobody.
     private static let looksLeast = 5
-    /// The same for the beginning of what every push brings.
+    /// The same for the beginning of what every push, or every new repository, brings.
     private static let routineLooksLeast = 60
     /// A new leader needs some time to find out about the backups and the other site.
     private static let leaderLooksLeast = 20
-    private static let routine: [ConditionFacts.Kind] = [.incomplete, .standbyBehind]
+    private static let routine: [ConditionFacts.Kind] = [.incomplete, .standbyBehind, .backupMissing]
     /// The status itself finds these, whoever answers.
     private static let evident: [ConditionFacts.Kind] = [.nodeSilent, .noLeader, .noQuorum]
 
@@ -33,7 +33,9 @@ struct EventWatch {
         var watch = EventWatch(parts: parts)
         while await parts.services.sleeps(.seconds(1)) {
             watch.noteDamage()
-            if await watch.copyAndAskWhoWatches() {
+            let isWatching = await watch.copyAndAskWhoWatches()
+            parts.events.resumeAlerts(isWatching: isWatching)
+            if isWatching {
                 await watch.look()
             } else {
                 (watch.office.looks, watch.contradictions) = (0, [:])

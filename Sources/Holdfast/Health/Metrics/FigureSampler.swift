@@ -47,7 +47,7 @@ final class FigureSampler: Sendable {
     func sample(_ conditions: [Condition]) {
         let now = state.now
         sampleScrub()
-        sample(Set(conditions.map(\.id)))
+        sampleConditions(conditions)
         set("applied_index", now.applied.index)
         set("commit_index", now.commit)
         set("revision", now.applied.revision)
@@ -132,11 +132,10 @@ final class FigureSampler: Sendable {
         set("chunk_mappings_max", UInt64(MappingBudget.process.most))
     }
 
-    private func sample(_ found: Set<String>) {
-        for kind in ConditionFacts.Kind.allCases {
-            set(
-                "condition", found.contains(kind.rawValue) ? 1 : 0,
-                [("id", kind.rawValue), ("severity", kind.severity.rawValue)])
+    private func sampleConditions(_ found: [Condition]) {
+        for (kind, severity) in ConditionFacts.Kind.allCases.map({ ($0, $0.severity) }) + [(.siteSilent, .critical)] {
+            let isFound = found.contains { $0.id == kind.rawValue && $0.severity == severity }
+            set("condition", isFound ? 1 : 0, [("id", kind.rawValue), ("severity", severity.rawValue)])
         }
     }
 

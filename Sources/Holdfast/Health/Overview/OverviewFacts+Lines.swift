@@ -39,7 +39,7 @@ extension OverviewFacts {
 
     /// A standby that is some revisions behind is at work.
     private var hasFaultySite: Bool {
-        status.has(.noStandby) || copies?.unavailableAtOtherSite.isEmpty == false
+        status.has(.noStandby) || status.has(.standbyLagging) || copies?.unavailableAtOtherSite.isEmpty == false
             || (try? site.get())?.conditions.contains { $0.id != ConditionFacts.Kind.standbyBehind.rawValue } == true
     }
 

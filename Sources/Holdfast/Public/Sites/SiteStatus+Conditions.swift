@@ -62,6 +62,11 @@ extension SiteStatus {
                 add(
                     .linkBroken, "The link between the sites carries nothing. \(ended(linkFault))",
                     "holdfast site status")
+            } else if role == .standby {
+                // The standby cannot tell a dead primary from a dead link, and a dead primary alerts nobody.
+                var silent = Condition(.siteSilent, node: nil, "The primary does not answer.", "holdfast site status")
+                silent.severity = .critical
+                found.append(silent)
             } else {
                 add(.siteSilent, "The other site does not answer.", "holdfast site status")
             }

@@ -21,6 +21,8 @@ public struct ClusterEvent: Codable, Sendable, Hashable {
     public var condition: Condition?
     /// For a condition: whether `node` alerts by itself. If it does not, the other members alert.
     public var isAlerted: Bool?
+    /// For `alert-failed` and `alert-delivered`: the `number` of the event that the alert tells of.
+    public var alertNumber: UInt64?
 }
 
 extension Store {
