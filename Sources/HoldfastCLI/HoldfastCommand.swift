@@ -97,6 +97,7 @@ struct HoldfastCommand: AsyncParsableCommand {
 enum Main {
     static func main() async {
         Interrupt.ignoreBrokenPipes()
+        Interrupt.leaveSignalsToParent()
         Invocation.tidyVariables()
         let status = await HoldfastCommand.perform(Array(CommandLine.arguments.dropFirst()))
         SiteNote.print(status: status, json: CommandLine.arguments.prefix { $0 != "--" }.contains("--json"))

@@ -3,7 +3,8 @@
 1. A child ends when Python closes its pipes: by itself at the end of its input, or else the system kills it. That
    holds however Python ends.
 2. So only the process that started a child has its pipes. A fork closes them at once.
-3. A child has a session of its own. Ctrl-C reaches only Python, which decides what to end.
+3. Python decides what a signal ends. A child has a session of its own, and ignores what a scheduler sends to all
+   processes of a job. Only a follower stops then, and is started again.
 4. Only output says what happened. Servers such as gunicorn collect the exit status of any child.
 """
 
@@ -34,6 +35,8 @@ Variables = Mapping[str, Union[str, None]]
 
 # Python names it only from 3.10 on.
 _F_SETPIPE_SZ = 1031
+_JOB_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2,
+                signal.SIGALRM, signal.SIGXCPU)
 
 _starting = threading.RLock()
 _children: weakref.WeakSet[Child] = weakref.WeakSet()
@@ -51,7 +54,10 @@ class Child:
         self._unread, self._unread_errors = bytearray(), b""
         self._last_words: deque[str] = deque(maxlen=3)
         self._error: Error | None = None
-        environment = {**os.environ, **variables, "HOLDFAST_PROGRESS": "json"}
+        ignored = () if list(words[:2]) == ["model", "follow"] else _JOB_SIGNALS
+        environment = {**os.environ, **variables, "HOLDFAST_PROGRESS": "json",
+                       "HOLDFAST_SIGNALS": "ignore" if ignored else None}
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
         with _starting:  # Keeps (2).
             theirs: list[io.FileIO] = []
             try:
@@ -63,6 +69,8 @@ class Child:
                 self._lifeline = theirs.pop(1)
                 self._files.append(self._lifeline)
                 _children.add(self)
+                # The child inherits the mask, which keeps (3) until the program has begun.
+                signal.pthread_sigmask(signal.SIG_BLOCK, ignored)
                 self._process = subprocess.Popen(
                     [_program.find(), "--json", *(word.encode(errors="surrogateescape") for word in words)],
                     stdin=theirs[0], stdout=theirs[1], stderr=theirs[2], pass_fds=[self._lifeline.fileno()],
@@ -77,6 +85,7 @@ class Child:
             finally:
                 for file in theirs:
                     file.close()
+                signal.pthread_sigmask(signal.SIG_SETMASK, mask)
         self._input, _, self._output, self._errors, _ = self._files
         os.set_blocking(self._input.fileno(), False)
         self._poll = select.poll()
