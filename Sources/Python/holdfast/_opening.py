@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from ._child import Path, Variables, absolute
 from ._errors import InvalidArgument
@@ -11,6 +11,18 @@ from ._store import Store
 
 _PLACES = ["HOLDFAST_ENDPOINT", "HOLDFAST_LOCAL"]
 _TOKENS = ["HOLDFAST_TOKEN", "HOLDFAST_TOKEN_FILE"]
+
+
+class _TokenOfEnvironment(str):
+    """The value of HOLDFAST_TOKEN. No pickle has it: the process that loads the pickle takes its own."""
+
+    def __reduce__(self) -> tuple[Callable[[], str | None], tuple[()]]:
+        return _token_of_environment, ()
+
+
+def _token_of_environment() -> str | None:
+    token = os.environ.get("HOLDFAST_TOKEN")
+    return token and _TokenOfEnvironment(token)
 
 
 def connect(endpoints: str | Sequence[str] | None = None, *, token: str | None = None, token_file: Path | None = None,
@@ -33,6 +45,7 @@ def variables_for(endpoints: str | Sequence[str] | None, token: str | None, toke
                   timeout: float | None) -> Variables:
     """What the children of a store need to know of the arguments of connect()."""
     variables = {name: os.environ.get(name) for name in [*_PLACES, *_TOKENS, "HOLDFAST_LOGIN"]}
+    variables["HOLDFAST_TOKEN"] = _token_of_environment()
     if login is not None:
         variables = {**dict.fromkeys(variables), "HOLDFAST_LOGIN": _filled(login, "login")}
     if endpoints is not None:
