@@ -94,9 +94,9 @@ class _File:
 
 def _tensors_of(source: Any) -> Mapping[str, Any]:
     if isinstance(source, Mapping):
-        return source
+        return _torch.uncompiled(source)
     if _torch.is_module(source):
-        return _torch.state_of(source)
+        return _torch.uncompiled(_torch.state_of(source))
     raise InvalidArgument(f"A push cannot take an object of the type {type(source).__name__}. Give it a path, a module "
                           "of PyTorch, or a dict from names to arrays. Save other state to a file, and push that.")
 

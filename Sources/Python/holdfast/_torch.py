@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import sys
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -33,13 +35,25 @@ def is_module(value: object) -> bool:
 
 
 def state_of(module: torch.nn.Module) -> dict[str, Any]:
-    """The parameters and buffers, under the names that they have without DistributedDataParallel and torch.compile."""
+    """The parameters and buffers, under the names that they have without DistributedDataParallel."""
     import torch
     inner = getattr(module, "_orig_mod", module)
     if isinstance(inner, (torch.nn.parallel.DistributedDataParallel, torch.nn.DataParallel)):
         return state_of(inner.module)
-    return {".".join(part for part in name.split(".") if part != "_orig_mod"): value
-            for name, value in module.state_dict().items()}
+    state: dict[str, Any] = module.state_dict()
+    return state
+
+
+def uncompiled(state: Mapping[str, Any]) -> dict[str, Any]:
+    """The same values, under the names that they have without torch.compile. No loader knows the others."""
+    plain: dict[str, Any] = {}
+    for name, value in state.items():
+        short = re.sub(r"(?<![^.])_orig_mod\.", "", name) if isinstance(name, str) else name
+        if short in plain:
+            raise InvalidArgument(f"Two tensors are called '{short}' without the '_orig_mod.' of torch.compile. "
+                                  "Rename one of them.")
+        plain[short] = value
+    return plain
 
 
 def to_integers(name: str, tensor: torch.Tensor) -> NDArray[Any]:

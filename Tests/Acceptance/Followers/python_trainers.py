@@ -270,10 +270,13 @@ def modules(packages):
     for wrapped in (parallel(net), torch.compile(parallel(net)), parallel(torch.compile(net)),
                     torch.nn.Sequential(torch.compile(net[0]), net[1])):
         assert store.push("net", wrapped) == trained
+    for wrapped in (torch.compile(net), torch.nn.Sequential(torch.compile(net[0]), net[1])):
+        assert store.push("net", wrapped.state_dict()) == trained
     adam = torch.optim.Adam(net.parameters())
     sharded = distribute_tensor(torch.ones(4), init_device_mesh("cpu", (1,)), [Shard(0)])
     for says, source in [("torch.save()", {"model": net.state_dict(), "optimizer": adam.state_dict()}),
-                         ("torch.save()", {"model": net}), ("type Adam", adam), ("full_tensor()", {"w": sharded})]:
+                         ("torch.save()", {"model": net}), ("type Adam", adam), ("full_tensor()", {"w": sharded}),
+                         ("Two tensors", {"w": batch, "_orig_mod.w": batch})]:
         with raises(holdfast.InvalidArgument, says):
             store.push("net", source)
     assert store.resolve("net").version == trained.version
@@ -297,7 +300,8 @@ def recipe(packages):
         model(tokens, labels=tokens).loss.backward()
         adam.step()
 
-    names = {"holdfast": holdfast, "model": model, "steps": 3, "train_one_step": train_one_step, "net": model}
+    names = {"holdfast": holdfast, "model": torch.compile(model), "steps": 3, "train_one_step": train_one_step,
+             "net": model}
     exec(block("Steps.md", "Publish each step"), names)
     store = names["store"]
     assert [each.labels["step"] for each in store.versions("policy")] == ["1", "2"]
