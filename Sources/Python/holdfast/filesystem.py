@@ -12,11 +12,12 @@ import re
 from collections.abc import Container, Iterable, Sequence
 from typing import Any
 
-from fsspec import AbstractFileSystem
+from fsspec import AbstractFileSystem, config
 
+from . import _ranks
 from ._child import Document, Path, option
 from ._claims import Claim
-from ._errors import Conflict, Error, InvalidArgument, NotFound, log, log_warnings
+from ._errors import Conflict, Error, InvalidArgument, NotFound, log_warnings
 from ._files import MemoryWriter, PartWriter, Reader
 from ._opening import variables_for
 from ._records import Version, version_from
@@ -34,8 +35,9 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
         holdfast://NAME@VERSION/PATH        or NAME@ALIAS/PATH
         holdfast://NAME@/FOLDER/PATH        the newest version with the label folder=FOLDER
 
-    Once this object has opened a `.metadata`, it takes the shards beside it from the same version. An outage raises
-    holdfast.Unavailable, also from exists(), isdir() and isfile(). That is no OSError, which fsspec would swallow.
+    An alias or a folder keeps the version that this object has found first, until invalidate_cache() or the object's
+    own write to that model. So does a pickled copy. An outage raises holdfast.Unavailable, also from exists(), isdir()
+    and isfile(). That is no OSError, which fsspec would swallow.
     """
 
     protocol = "holdfast"
@@ -51,13 +53,21 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
             raise InvalidArgument("The options stale and now must be True or False.")
         self._store = _shared_store(*variables_for(endpoints, token, token_file, login, timeout).items())
         self._consistency, self._frees_now = "stale" if stale else None, now
-        # For each directory whose metadata was opened: the top of its version, and that version.
-        self._fixed: dict[str, tuple[str, Version]] = {}
+        # The version of each NAME@ALIAS and NAME@/FOLDER that was looked into.
+        self._fixed: dict[str, Version] = {}
         self._drafts: dict[str, bytes] = {}
         self._claims: dict[str, Claim] = {}
         # For each folder: the uploads of the parts that lay there when a save began.
         self._leftovers: dict[str, set[str]] = {}
         self._listed: tuple[str, dict[str, int]] = ("", {})
+        _ranks.compare_in_loads(FileSystem)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        make, (kind, arguments, options) = super().__reduce__()
+        # fsspec has added its configuration, such as FSSPEC_HOLDFAST_TOKEN, to the arguments.
+        if "token" in options and options["token"] == config.conf.get("holdfast", {}).get("token"):
+            options = {name: value for name, value in options.items() if name != "token"}
+        return make, (kind, arguments, options), {"_fixed": dict(self._fixed)}
 
     # Looking
 
@@ -87,8 +97,11 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
         return super().glob(path, maxdepth, **kwargs)
 
     def invalidate_cache(self, path: str | None = None) -> None:
-        """Lets the shards of every folder come from its newest version again."""
-        self._fixed.clear()
+        """Looks the aliases and folders up again: those of the models in or above `path`, or of all."""
+        name = self._strip_protocol(path or "").partition("@")[0]
+        for top in list(self._fixed):
+            if not name or _is_within(top.partition("@")[0], name):
+                self._fixed.pop(top, None)
 
     # Reading and writing
 
@@ -150,11 +163,11 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
         del self._drafts[source]
         for each in lengths:
             self._claims.pop(f"{name}@/{folder}/{each}", None)
-        self._fixed.pop(f"{name}@/{folder}", None)
+        self.invalidate_cache(name)
         self._leftovers.pop(f"{name}@/{folder}", None)
 
     def rm(self, path: str | Sequence[str], recursive: bool = False, maxdepth: int | None = None) -> None:
-        """Deletes a version, or all versions in and below a folder. Removing a folder's `.metadata` does nothing."""
+        """Deletes a version, or all versions in and below a folder. Only a save can replace a `.metadata`."""
         if maxdepth is not None:
             raise InvalidArgument("A version is deleted as a whole, so rm() takes no maxdepth.")
         found: list[str] = []
@@ -199,20 +212,17 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
         if named := next((each for each in versions.values() if each.aliases), None):
             raise Conflict(f"Nothing was removed, because the alias '{named.aliases[0]}' names {named.reference}. "
                            "Move or delete that alias first.")
-        self._fixed = {top: each for top, each in self._fixed.items()
-                       if not any(_is_within(top, path) for path in paths)}
+        for name in {each.name for each in versions.values()}:
+            self.invalidate_cache(name)
         # The oldest goes first, so that a failure does not bring an older checkpoint back.
         for version in sorted(versions.values(), key=lambda each: each.revision):
             self._store._run("model delete", ["--now"] * self._frees_now, version.reference, is_write=True)
 
     def _versions_to_remove(self, path: str, is_recursive: bool) -> list[Version]:
-        _, folder, file = _in_folder(path)
         # dcp removes the old metadata before its commit. The old checkpoint must outlast a crash in between.
         if self._drafts.pop(path, None) is not None:
             return []
-        if folder and file == _METADATA:
-            if f"{path}.tmp" not in self._drafts:
-                log.warning("'%s' stays, because a version never changes. Remove its whole folder.", path)
+        if f"{path}.tmp" in self._drafts:
             return []
         if self._consistency:
             raise InvalidArgument(f"'{path}' cannot be removed with stale=True, which may miss its newest versions.")
@@ -224,12 +234,10 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
         return versions
 
     def _reader(self, path: str, block_size: int) -> Reader:
-        found = _owner(path, self._newest(path))
+        found = _owner(path, self._shown(path))
         if not found or (size := self._files(found[1]).get(found[2])) is None:
             raise IsADirectoryError(errno.EISDIR, "It is a directory", path) if self.isdir(path) else _missing(path)
-        top, version, file = found
-        if (place := path.rpartition("/"))[2] == _METADATA:
-            self._fixed[place[0]] = top, version
+        _, version, file = found
         request = {"op": "read", "path": file, **self._source(version)}
         return Reader(lambda part, room: self._store._ask({**request, **part}, into=room), path, size, block_size)
 
@@ -245,7 +253,7 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def _look(self, path: str) -> tuple[Document, Iterable[Document]]:
         """The entry of a path, and those directly below it."""
-        tops = self._newest(path)
+        tops = self._shown(path)
         paths: dict[str, int | None] = dict.fromkeys(tops)
         if found := _owner(path, tops):
             top, version, file = found
@@ -261,12 +269,14 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
                 is_file = found and child == each and size is not None
                 below[child] = ({"name": child, "size": size, "type": "file", "root": version.root} if is_file
                                 else _directory(child))
-        return _directory(path), below.values()
+        return _directory(path) | ({"root": version.root} if found else {}), below.values()
 
     def _tops(self, path: str) -> list[tuple[str, Version, bool]]:
         """The versions that may lie above or below a path, oldest first: the directory, and whether it is shown."""
         name, at, rest = path.partition("@")
         if word := rest.partition("/")[0]:
+            if known := self._fixed.get(f"{name}@{word}"):
+                return [(f"{name}@{word}", known, True)]
             try:
                 row = self._store._ask({"op": "resolve", "reference": f"{name}@{word}",
                                         "consistency": self._consistency})
@@ -283,12 +293,17 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
                 tops.append((f"{version.name}@/{folder}", version, not row["retired"]))
         return tops
 
-    def _newest(self, path: str) -> dict[str, Version]:
-        # A shard makes sense only with its metadata, so only a new look at that moves it on to another version.
-        directory, _, file = path.rpartition("/")
-        if _SHARD.fullmatch(file) and directory in self._fixed:
-            return dict([self._fixed[directory]])
-        return {top: version for top, version, is_shown in self._tops(path) if is_shown}
+    def _shown(self, path: str) -> dict[str, Version]:
+        """The version of each directory that may lie above or below a path. It fixes the one that has the path."""
+        if _owner(path, fixed := dict(self._fixed)):
+            return fixed
+        tops = {top: version for top, version, is_shown in self._tops(path) if is_shown}
+        if not (found := _owner(path, tops)) or found[0] == found[1].reference:
+            return tops
+        # The folders inside it too, because the next look does not ask. Another thread may have been quicker.
+        for top in sorted((each for each in tops if _is_within(each, found[0])), key=len, reverse=True):
+            tops[top] = self._fixed.setdefault(top, tops[top])
+        return tops
 
     def _files(self, version: Version) -> dict[str, int]:
         """The length of each file."""

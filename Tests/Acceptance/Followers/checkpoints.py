@@ -1,5 +1,7 @@
 """The file system holdfast://, from outside. The programs that use it are in python_ranks.py."""
 
+import signal
+
 import pytest
 
 from harness.checks import IS_SHORT, expect, same
@@ -7,9 +9,10 @@ from harness.clients import find
 from harness.commands import Client, new_token
 from harness.paths import REPOSITORY
 from harness.sites import Local
+from harness.waits import until
 
-from .following import python
-from .python_package import USERS, Partner, run
+from .following import PATIENCE, python
+from .python_package import USERS, Partner, lives, run
 
 RANKS = USERS.with_name("python_ranks.py")
 
@@ -39,8 +42,23 @@ def test_a_crashed_save_does_not_stand_in_for_a_rank_that_writes_elsewhere(world
     run(world.site(), "strays", script=RANKS)
 
 
-def test_a_folder_means_its_newest_version_except_for_the_shards_of_a_load(world):
+def test_a_file_system_looks_an_alias_or_a_folder_up_once(world):
     run(Local(world), "pins", script=RANKS, HOLDFAST_LOCAL="store")
+
+
+def test_a_pickle_has_only_a_token_that_was_an_argument(world):
+    run(world.site(), "pickles", script=RANKS)
+
+
+def test_a_signal_to_the_whole_job_ends_no_save_and_no_child_outlives_python(world):
+    site = world.site()
+    job = Partner(site, "signals", script=RANKS)
+    job.says("saved")
+    site.nodes[0].process.send_signal(signal.SIGSTOP)
+    job.go_on()
+    children = job.says("children")
+    job.process.kill()
+    until("the children had ended", lambda: not any(map(lives, children)), PATIENCE)
 
 
 def test_many_ranks_save_one_checkpoint(world):
@@ -89,7 +107,7 @@ def test_a_store_forgets_the_old_members_after_a_recovery(world):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["dcp", "page"])
+@pytest.mark.parametrize("name", ["dcp", "page", "late_rank"])
 def test_pytorch_saves_and_loads_unmodified(world, name):
-    """Also with `async_save`, with threads, and as Checkpoints.md says. Cluster/examples/train has several ranks."""
+    """Also with `async_save`, with threads, and as Checkpoints.md says. No two ranks load different versions."""
     run(world.site(), name, next(find("torch/python").parents[1].glob("lib/*/site-packages")), script=RANKS)

@@ -12,14 +12,15 @@ import pathlib
 import pickle
 import random
 import re
+import shutil
+import signal
 import sys
 from types import SimpleNamespace
 
 import fsspec
 import holdfast
-import numpy
 from python_trainers import DOCS, import_torch
-from python_users import children, raises
+from python_users import children, raises, wait
 
 Index = collections.namedtuple("Index", "fqn offset")
 Place = collections.namedtuple("Place", "relative_path offset length")
@@ -134,29 +135,86 @@ def saves():
             system.open(path, mode)
     with raises(holdfast.InvalidArgument, "never changes"):
         system.mv(f"{URL}/.metadata", f"{URL}/other")
+    with raises(holdfast.InvalidArgument, "whole folder"):
+        system.rm(f"{URL}/.metadata")
     assert len(store.versions()) == 2 and load(URL) == {"a": b"2" * 99}
 
 
 def pins():
-    """Only shards stay with the metadata that was read, and their sizes do too."""
+    """A file system looks each alias and folder up once."""
     store, system = holdfast.connect(), fsspec.filesystem("holdfast")
+    tops = ["pins@prod", "pins@latest", "pins@/last"]
 
     def push(data):
-        files = dict.fromkeys([".metadata", "__0_0.distcp", "notes", "sub/.metadata", "sub/__0_0.distcp"], data)
-        store.push("pins", {"w": numpy.ones(1)}, files=files, labels={"folder": "last"})
+        files = dict.fromkeys(["a", "b", "sub/c"], data)
+        store.set_alias("pins", "prod", store.push("pins", {"w": [1]}, files=files, labels={"folder": "last"}))
+
+    class Moving(fsspec.callbacks.Callback):
+        def call(self, **_): push(b"newer")
+    assert not any(map(system.exists, tops))
     push(b"old")
-    system.cat("pins@/last/.metadata")
-    system.cat("pins@latest/sub/.metadata")
-    push(b"newer")
-    assert system.cat("pins@latest/sub/__0_0.distcp") == b"old"
-    shard = "pins@/last/__0_0.distcp"
-    assert (system.cat(shard), system.size(shard), system.cat("pins@/last/notes")) == (b"old", 3, b"newer")
+    sums = [system.checksum(top) for top in tops[1:]]
+    system.get("pins@prod", "out", recursive=True, callback=Moving())
+    assert {pathlib.Path("out", name).read_bytes() for name in ("a", "b", "sub/c")} == {b"old"}
+    store.push("pins", {"w": [0]}, files={"c": b"inner"}, labels={"folder": "last/sub"})
+    for each in (system, pickle.loads(pickle.dumps(system))):
+        assert {(each.cat(f"{top}/sub/c"), each.size(f"{top}/b")) for top in tops} == {(b"old", 3)}
+    system.invalidate_cache("other")
+    assert system.cat("pins@prod/a") == b"old"
     system.invalidate_cache()
-    assert system.cat(shard) == b"newer"
-    store.set_alias("pins", "prod", "2")
+    assert system.cat("pins@prod/a") == system.cat("pins@/last/a") == b"newer"
+    assert not set(sums) & {system.checksum(top) for top in tops[1:]}
     with raises(holdfast.Conflict, "Nothing was removed"):
         system.rm("pins@/last", recursive=True)
-    assert len(store.versions("pins")) == 2
+    assert len(store.versions("pins")) == 3
+
+    writer = Writer("holdfast://pins@/last")
+    writer.system = lambda: system
+    writer.write(0, {"a": bytes(99)}).prepare().commit()
+    assert system.exists("pins@/last/.metadata") and system.exists("pins@latest/.metadata")
+
+
+def pickles():
+    """A pickle has a token only if that was an argument. Otherwise the process that loads it uses its own."""
+    token = os.environ["HOLDFAST_TOKEN"]
+    store = holdfast.connect()
+    fsspec.config.conf["holdfast"] = {"token": token}
+    configured = fsspec.filesystem("holdfast")
+    fsspec.config.conf.clear()
+    data = pickle.dumps([store, pickle.loads(pickle.dumps(store)), store.watch(), fsspec.filesystem("holdfast")])
+    fsspec.config.conf["holdfast"] = {"token": token}
+    assert token.encode() not in data + pickle.dumps(configured)
+    fsspec.config.conf.clear()
+    assert pickle.loads(data)[0].versions() == []
+    given = pickle.dumps([holdfast.connect(token=token), fsspec.filesystem("holdfast", token=token)])
+    del os.environ["HOLDFAST_TOKEN"]
+    os.environ["XDG_CONFIG_HOME"] = os.path.abspath("nobody")
+    with raises(holdfast.Unauthenticated):
+        pickle.loads(data)[0].versions()
+    assert store.versions() == pickle.loads(given)[0].versions() == pickle.loads(given)[1].ls("") == []
+
+
+def signals():
+    """A scheduler signals all processes of the job, while the children start and while they work."""
+    def signal_all():
+        for number in (signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2, signal.SIGINT, signal.SIGHUP):
+            for child in children():
+                os.kill(child, number)
+    system, data = fsspec.filesystem("holdfast"), os.urandom(5 << 20)
+    with system.open(f"{URL}/__0_0.distcp", "wb") as file:
+        for start in range(0, len(data), 1 << 20):
+            signal_all()
+            file.write(data[start:start + (1 << 20)])
+    writer = Writer(URL)
+    writer.places[Index("a", None)] = Place("__0_0.distcp", 0, len(data))
+    writer.prepare().commit()
+    assert load(URL) == {"a": data} and not signal.pthread_sigmask(signal.SIG_BLOCK, ())
+
+    # A child that waits for a cluster ends with Python.
+    input("saved\n")
+    store, before = holdfast.connect(timeout=1000), set(children())
+    store._pipe._own()[1][0].send({"op": "put", "key": "aw==", "value": ""})
+    input(f"children {' '.join(map(str, before))}\n")
 
 
 def overlaps():
@@ -361,7 +419,7 @@ def dcp(packages):
 
 
 def page(packages):
-    """The blocks of Checkpoints.md run as they stand. A second Trainer goes on where the first has stopped."""
+    """The blocks of Checkpoints.md run as they stand. A Trainer goes on where another has stopped, and has its best."""
     torch = import_torch(packages)
     import transformers
     saving, removing, recipe = re.findall(r"```python\n(.*?)```", (DOCS / "Checkpoints.md").read_text(), re.S)
@@ -374,12 +432,54 @@ def page(packages):
     config = transformers.LlamaConfig(vocab_size=32, hidden_size=8, intermediate_size=8, num_hidden_layers=1,
                                       num_attention_heads=2)
     texts = [{"input_ids": torch.arange(8), "labels": torch.arange(8)}] * 8
-    for steps in (2, 4):
-        options = transformers.TrainingArguments(f"output-{steps}", max_steps=steps, save_steps=1, use_cpu=True)
-        trainer = transformers.Trainer(transformers.LlamaForCausalLM(config), options, train_dataset=texts)
+
+    def train(output, steps):
+        """The first step is the best one."""
+        options = transformers.TrainingArguments(
+            output, max_steps=steps, save_steps=1, eval_strategy="steps", eval_steps=1, save_total_limit=2,
+            load_best_model_at_end=True, greater_is_better=True, learning_rate=0.01, use_cpu=True)
+        trainer = transformers.Trainer(transformers.LlamaForCausalLM(config), options, train_dataset=texts,
+                                       eval_dataset=texts)
         exec(recipe, {"holdfast": holdfast, "transformers": transformers, "trainer": trainer})
+        assert trainer.state.global_step == steps
+        return trainer.model.state_dict()
+    best = train("first", 4)
+    shutil.rmtree("first")
+    for steps in (6, 7):
+        torch.testing.assert_close(train("second", steps), best, rtol=0, atol=0)
     assert [(each.version, each.labels["folder"]) for each in store.versions()] == [
-        (step, f"checkpoint-{step}") for step in "234"]
+        (step, f"checkpoint-{step}") for step in "167"]
+
+
+def late_rank(packages):
+    """The alias moves between the look-ups of two ranks."""
+    torch = import_torch(packages)
+    import torch.distributed.checkpoint as dcp
+    store, url = holdfast.connect(), "holdfast://team/run@best"
+    for step in (1, 2):
+        dcp.save({"step": torch.tensor(step)}, checkpoint_id=f"holdfast://team/run@/step-{step}")
+    store.set_alias("team/run", "best", "1")
+
+    class Planner(dcp.DefaultLoadPlanner):
+        def set_up_planner(self, *arguments):
+            super().set_up_planner(*arguments)
+            store.set_alias("team/run", "best", "2")
+
+    rank = int(not (other := os.fork()))
+    os.environ["GLOO_SOCKET_IFNAME"] = "lo"
+    torch.distributed.init_process_group("gloo", init_method=f"file://{os.getcwd()}/ranks", rank=rank, world_size=2)
+    state = {"step": torch.tensor(0)}
+    wait(lambda: rank == 0 or store.resolve("team/run@best").version == "2")
+    with raises(dcp.CheckpointException, "moved to another version"):
+        dcp.load(state, checkpoint_id=url, planner=Planner())
+    assert state["step"] == 0
+    if rank == 0:
+        dcp.load(state, checkpoint_id="holdfast://team/run@1", no_dist=True)
+        assert state["step"] == 1
+    dcp.load(state, checkpoint_id="holdfast://team/run@latest")
+    assert state["step"] == 2
+    torch.distributed.destroy_process_group()
+    assert rank == 1 or os.waitpid(other, 0)[1] == 0
 
 
 if __name__ == "__main__":
