@@ -343,9 +343,8 @@ import Testing
     @Test func `a link to a file is pushed as that file, under the name of the link`() async throws {
         let plane = MemoryPlane()
         let scratch = try ScratchDirectory()
-        try scratch.write("blob", [1, 2])
-        try scratch.write("d/plain", [3])
-        #expect(symlink("../blob", scratch("d/link")) == 0)
+        try scratch.write("d/sub/blob", [1, 2])
+        #expect(symlink("sub/blob", scratch("d/link")) == 0)
         for path in ["d", "d/link"] {
             let model = try await Model.load(try await push(scratch(path), plane).model, from: plane)
             #expect(try await model.data(of: "link") == [1, 2])

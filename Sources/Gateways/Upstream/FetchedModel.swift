@@ -293,13 +293,17 @@ struct FetchedModel: Sendable {
     /// Returns push options that label a version as fetched from the listing's commit.
     func options(_ version: String, _ message: String, _ listing: Listing) -> PushOptions {
         let date = UTCTime(milliseconds: listing.milliseconds).rfc3339
-        return PushOptions(
-            version: version, message: message,
-            labels: ModelVersion.labels(fetching: name, commit: listing.commit, date: date))
+        return Self.options(version, message, ModelVersion.labels(fetching: name, commit: listing.commit, date: date))
     }
 
     private static func options(again version: ModelVersion) -> PushOptions {
-        PushOptions(version: version.version, message: version.message, labels: version.labels)
+        options(version.version, version.message, version.labels)
+    }
+
+    private static func options(_ version: String, _ message: String, _ labels: [String: String]) -> PushOptions {
+        var options = PushOptions(version: version, message: message, labels: labels)
+        options.allowsCredentials = true  // The upstream has published these files already.
+        return options
     }
 
     /// Nil if other content has the name of the version.

@@ -48,10 +48,11 @@ extension ModelImport {
                 }
                 if let reference {
                     let found = try await hub.labelledFiles(of: name, at: revision, where: wants)
-                    let options = PushOptions(
+                    var options = PushOptions(
                         version: reference.version, message: Upstream.message, labels: found.labels)
+                    options.allowsCredentials = true  // The upstream has published these files already.
                     report(
-                        try await Progress.showing("import \(name)", json: global.json) { progress in
+                        try await Progress.showing("import \(name)", json: global.json) { [options] progress in
                             try await store.push(
                                 found.files, as: reference.name, options: options, progress: { progress.update($0) })
                         })

@@ -96,7 +96,7 @@ struct ModelImport: AsyncParsableCommand {
         let before = target == nil && Names.isModel(model.name) ? try await replaced(model.name, in: store) : nil
         var options = PushOptions(
             version: reference.version, message: Upstream.message, labels: ["hf-commit": model.commit])
-        (options.include, options.exclude) = (selection.include, selection.exclude)
+        selection.apply(to: &options)
         let fuller = try HubCache.fullerSnapshot(than: model)
         let changed = try HubCache.changedFiles(
             of: model, where: try FileSelection(include: selection.include, exclude: selection.exclude).wants)

@@ -10,11 +10,12 @@ struct ModelPush: AsyncParsableCommand {
         abstract: "Publish a directory or a file as a version of a model.",
         discussion: """
             The push uses deduplication: it sends only the bytes that the cluster lacks. When the command ends, a \
-            majority of the nodes has every byte on disk. Without a version, the next number is used. Links to files \
-            are followed. An interrupted push prints the command that resumes it.
+            majority of the nodes has every byte on disk. Without a version, the next number is used. An \
+            interrupted push prints the command that resumes it.
 
-            The push leaves out .git, .cache/huggingface, what operating systems add, and the directories of \
-            Holdfast. To push one of them too, spell its name out: --include '*' --include .git
+            The push refuses tokens, private keys, and links that leave the directory. It leaves out .git, .env, \
+            .cache/huggingface, what operating systems add, and the directories of Holdfast. To push one of them too, \
+            spell its name out: --include '*' --include .git
 
             Example:
               holdfast model push all-minilm ./all-minilm
@@ -68,7 +69,7 @@ struct ModelPush: AsyncParsableCommand {
             version: reference.version, upload: upload, rateLimitBytesPerSecond: rateLimit,
             message: notes.message ?? "",
             labels: try notes.labels())
-        (options.include, options.exclude) = (selection.include, selection.exclude)
+        selection.apply(to: &options)
         options.base = try base.map(ModelReference.init(parsing:))
         let streams = stream ? try FramedFiles.sources() : nil
         try share.apply(to: &options, streams: streams)

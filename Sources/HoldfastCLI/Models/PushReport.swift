@@ -65,4 +65,14 @@ struct SelectionOptions: ParsableArguments {
     var include: [String] = []
     @Option(help: ArgumentHelp("Leave out files that match, such as '*.bin' or onnx/.", valueName: "pattern"))
     var exclude: [String] = []
+    @Flag(help: "Also take the files outside of the directory that its links lead to.")
+    var followLinks = false
+    @Flag(help: "Also take files that seem to hold a token or a private key.")
+    var allowCredentials = false
+
+    /// Puts the selection into the options of a push.
+    func apply(to options: inout PushOptions) {
+        (options.include, options.exclude) = (include, exclude)
+        (options.followsLinks, options.allowsCredentials) = (followLinks, allowCredentials)
+    }
 }

@@ -11,9 +11,17 @@ enum Clutter {
     /// Where `hf download --local-dir` keeps its notes, below the directory that it fills.
     static let hubNotes = ".cache/huggingface"
 
-    private static let versionControl: Set<String> = [".git", ".git-credentials", ".hg", ".svn", ".bzr", ".jj", ".dvc"]
-    /// In a home directory, the Hugging Face client keeps its logins where its notes would be.
-    private static let hubLogins = [hubNotes + "/token", hubNotes + "/stored_tokens", ".huggingface/token"]
+    private static let versionControl: Set<String> = [".git", ".hg", ".svn", ".bzr", ".jj", ".dvc"]
+    /// How the paths of the usual files and directories of credentials end.
+    private static let credentials: Set<String> = [
+        ".git-credentials", hubNotes + "/token", hubNotes + "/stored_tokens", ".huggingface/token", ".envrc", ".netrc",
+        "_netrc", ".pgpass", ".pypirc", ".npmrc", ".s3cfg", ".boto", ".htpasswd", ".vault-token", ".databrickscfg",
+        ".ssh", ".gnupg", ".aws", ".azure", ".kube", "kubeconfig", ".docker/config.json", ".config/gcloud",
+        ".config/gh", "rclone.conf", "kaggle.json", "credentials.json", ".streamlit/secrets.toml", ".bash_history",
+        ".zsh_history", ".python_history",
+    ]
+    private static let credentialEndings = [".env", ".p12", ".pfx", ".jks", ".keytab"]
+    private static let templateEndings = [".example", ".sample", ".template", ".dist"]
     /// In lower case, because the disks of macOS and Windows ignore the case.
     private static let systemNames: Set<String> = [
         ".ds_store", ".spotlight-v100", ".trashes", ".fseventsd", ".temporaryitems", ".documentrevisions-v100",
@@ -26,7 +34,7 @@ enum Clutter {
     /// What a file or directory is by its name; nil if it may belong to the model.
     init?(path: String, name: String) {
         let lower = name.lowercased()
-        if Self.versionControl.contains(lower) || Self.hubLogins.contains(where: { ("/" + path).hasSuffix("/" + $0) }) {
+        if Self.versionControl.contains(lower) || Self.namesCredentials(ModelPath.parts(of: path)[...]) {
             self = .confidential
         } else if Self.systemNames.contains(lower) || lower.hasSuffix(":zone.identifier")
             || Self.systemPrefixes.contains(where: { lower.utf8.starts(with: $0.utf8) })
@@ -36,6 +44,19 @@ enum Clutter {
         } else {
             return nil
         }
+    }
+
+    /// Whether this path, or a directory on it, has a name under which programs keep credentials.
+    static func isAmongCredentials(_ path: String) -> Bool {
+        let parts = ModelPath.parts(of: path)
+        return parts.indices.contains { namesCredentials(parts[...$0]) }
+    }
+
+    private static func namesCredentials(_ parts: ArraySlice<String>) -> Bool {
+        let name = parts.last?.lowercased() ?? ""
+        return (1...3).contains { credentials.contains(parts.suffix($0).joined(separator: "/").lowercased()) }
+            || credentialEndings.contains(where: name.hasSuffix)
+            || name.hasPrefix(".env.") && !templateEndings.contains(where: name.hasSuffix)
     }
 
     /// Whether this is the path of `hubNotes`, at any depth.

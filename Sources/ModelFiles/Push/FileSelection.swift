@@ -46,6 +46,10 @@ package struct FileSelection: Sendable {
     private(set) var include: [Pattern] = []
     /// What matches one of them is not taken, whatever `include` says.
     private(set) var exclude: [Pattern] = []
+    /// Whether a link may lead to a file outside of the directory.
+    package var followsLinks = false
+    /// Whether a file may hold what looks like a token or a private key.
+    package var allowsCredentials = false
 
     /// Selects the whole model.
     package init() {}

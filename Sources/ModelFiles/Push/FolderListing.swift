@@ -5,7 +5,8 @@ internal import NIOCore
 /// One look at what a push is given: the files that it takes, and what it passes over. Making it blocks on the disk.
 ///
 /// Invariants: (1) `files` are in the order of their paths' bytes, and every path passes `ModelPath`; (2) nothing
-/// `Clutter.confidential` is taken, unless a pattern of `include` spells its name out.
+/// `Clutter.confidential` is taken, unless a pattern of `include` spells its name out; (3) no link in a directory leads
+/// out of it, except into the Hub's cache or with `followsLinks`.
 struct FolderListing: Sendable {
     /// A file, or a link to one.
     struct File: Sendable {
@@ -169,11 +170,42 @@ struct FolderListing: Sendable {
                 : "is neither a file nor a directory. Remove it from the model."
             throw refusal("'\(path)' \(fault)")
         }
+        if !isSingle, !selection.followsLinks, let text = directory.target(ofLink: name),
+            let target = try foreignTarget(ofLink: path, saying: text)
+        {
+            throw refusal(
+                "'\(path)' is a symbolic link to '\(target)', which is no file of this model. To publish that file, "
+                    + "push with --follow-links.")
+        }
         guard files.count < ModelLimits.filesMax else {
             throw HoldfastError(.invalidArgument, "The model has more than \(ModelLimits.filesMax) files. Split it.")
         }
         files.append(
             File(path: path, identity: FileIdentity(status), touched: (status.st_ctim.tv_sec, status.st_ctim.tv_nsec)))
+    }
+
+    /// Where a link ends, if a push may not follow it unasked. Keeps (3).
+    private func foreignTarget(ofLink link: String, saying text: String) throws(HoldfastError) -> String? {
+        func parts(ofReal path: String) throws(HoldfastError) -> [String] {
+            guard let real = realpath(path, nil) else { throw fileError("look at", path, errno) }
+            defer { free(real) }
+            return String(cString: real).split(separator: "/").map(String.init)
+        }
+        func isOfCache(_ name: String) -> Bool {
+            ["models--", "datasets--", "spaces--"].contains(where: name.hasPrefix)
+        }
+        func isBlob(_ parts: [String]) -> Bool {
+            parts.count > 2 && parts[parts.count - 2] == "blobs" && isOfCache(parts[parts.count - 3])
+        }
+        let (home, target) = (try parts(ofReal: root.path), try parts(ofReal: "\(root.path)/\(link)"))
+        if target.starts(with: home), !Clutter.isAmongCredentials(target.dropFirst(home.count).joined(separator: "/")) {
+            return nil
+        }
+        // The blobs of a snapshot may themselves be links, to another disk or to a store that all models share.
+        var first = home + ModelPath.parts(of: link).dropLast()
+        for part in ModelPath.parts(of: text) { first = part == ".." ? first.dropLast() : first + [part] }
+        let isOfSnapshot = isBlob(first) && home.starts(with: first.dropLast(2) + ["snapshots"])
+        return isOfSnapshot || isBlob(target) ? nil : "/" + target.joined(separator: "/")
     }
 
     private static func open(_ name: String, in directory: DirectoryHandle) throws(HoldfastError) -> DirectoryHandle {

@@ -173,6 +173,7 @@ package struct PushPlan: Sendable {
         {
             return kind
         }
+        if !listing.selection.allowsCredentials { try CredentialScan.check(opened, at: entry.path) }
         // The cuts of a huge sparse file would fill the memory.
         try Manifest.check(totalBytes + bytes, "bytes", atMost: ModelLimits.modelBytesMax)
         let layout = try FileLayout(path: entry.path, bytes: bytes, from: opened.read(count:at:))

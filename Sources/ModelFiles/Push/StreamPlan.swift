@@ -17,6 +17,8 @@ package final class StreamPlan: Sendable {
         var isSized = true
         /// A gateway only warns of a pointer of Git LFS, because its client may mean to store one.
         var refusesPointer = false
+        /// False for a copy, whose bytes the cluster has already.
+        var refusesCredentials = false
     }
 
     private let files: [File]
@@ -33,6 +35,7 @@ package final class StreamPlan: Sendable {
     ///   that version keeps its cuts, so that equal files give an equal root.
     package init(
         _ sources: [FileSource], spoolingIn directory: String? = nil, readsOnce: Bool = false,
+        allowsCredentials: Bool = false,
         earlier: () async throws(HoldfastError) -> Manifest? = { nil }
     ) async throws(HoldfastError) {
         canReadAgain = !readsOnce
@@ -44,6 +47,10 @@ package final class StreamPlan: Sendable {
         for (plan, isSized) in planned {
             var file = plan
             file.refusesPointer = readsOnce
+            if allowsCredentials { file.refusesCredentials = false }
+            if file.refusesCredentials, Clutter.isAmongCredentials(file.path) {
+                throw CredentialScan.refusal(of: file.path, "is a usual place for credentials")
+            }
             if !isSized, readsOnce {
                 guard !SafetensorsHeader.isNamed(file.path), !GGUFHeader.isNamed(file.path) else {
                     throw Self.refusal(of: file.path, "needs its length in advance")
@@ -112,7 +119,8 @@ package final class StreamPlan: Sendable {
         case .stream(let origin, let bytes, let text):
             let sha256 = text.flatMap { Digest(hex: $0.lowercased()) }
             if text != nil, sha256 == nil { throw refusal(of: path, "has a SHA-256 that is not 64 hex digits") }
-            return (File(path: path, bytes: bytes ?? 0, sha256: sha256, origin: origin), bytes != nil)
+            let file = File(path: path, bytes: bytes ?? 0, sha256: sha256, origin: origin, refusesCredentials: true)
+            return (file, bytes != nil)
         case .copy(let model, let original):
             let index = try model.index(ofFile: original)
             let old = model.manifest.files[index]

@@ -13,6 +13,8 @@ final class StreamReader: PushReader {
     /// What `extend` has pulled. It follows `held`.
     private var ahead = CircularBuffer<ByteBuffer>()
     private var cuts = ZipCuts()
+    /// Nil once the reader has jumped: the file was read in order before.
+    private var scan: CredentialScan?
 
     /// Ends a look at a header that is longer than the bytes at hand.
     private static let headerGoesOn = HoldfastError(.unavailable, "The header goes on.")
@@ -20,6 +22,7 @@ final class StreamReader: PushReader {
     init(_ file: StreamPlan.File, warn: @escaping (PushWarning) -> Void) {
         self.file = file
         self.warn = warn
+        if file.refusesCredentials { scan = CredentialScan(path: file.path) }
     }
 
     /// A GGUF header does not state its length, and the parsers cannot wait. So they get more bytes each time.
@@ -65,6 +68,7 @@ final class StreamReader: PushReader {
     func read(_ count: Int, at offset: UInt64, into buffer: ChunkBuffer) async throws(HoldfastError) {
         if offset < position || (offset > position && file.origin.canSeek) {
             (pull, position, held) = (nil, file.origin.canSeek ? offset : 0, ByteBuffer())
+            scan = nil
         }
         let end = offset + UInt64(count)
         while position < end {
@@ -133,6 +137,7 @@ final class StreamReader: PushReader {
                 if bytes == nil { pull = { nil } }
                 // Many sequences just end when their task is cancelled.
                 try Task.checkCancellation()
+                if let bytes { try scan?.take(bytes.readableBytesView) } else { try scan.take()?.finish() }
                 if bytes?.readableBytes != 0 { return bytes }
             }
         } catch {

@@ -103,7 +103,8 @@ _KINDS: dict[str, type[Error]] = {
 _METHODS = {"tensor list": "tensors", "model alias list": "versions", "model alias set": "set_alias",
             "model serving": "serving", "model list": "versions"}
 _FLAGS = {
-    **{f"--{name}": f"{name.replace('-', '_')}=True" for name in ("force", "now", "together", "skip-silent")},
+    **{f"--{name}": f"{name.replace('-', '_')}=True"
+       for name in ("allow-credentials", "follow-links", "force", "now", "together", "skip-silent")},
     **{f"--{name}": f"the argument {name}"
        for name in ("attempt", "exclude", "expect", "file", "folder", "include", "keep", "layout", "message", "part",
                     "parts", "timeout")},

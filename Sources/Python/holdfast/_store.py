@@ -62,6 +62,7 @@ class Store:
     def push(self, name: str, source: Source, *, files: Files = (), labels: Mapping[str, object] | None = None,
              message: str | None = None, include: Sequence[str] = (), exclude: Sequence[str] = (),
              base: Reference | None = None, keep: int | None = None, now: bool = False,
+             follow_links: bool = False, allow_credentials: bool = False,
              progress: bool | None = None) -> Version:
         """Publishes a directory, a file, a dict of arrays or a module as NAME@VERSION, or as the next version of NAME.
 
@@ -69,7 +70,8 @@ class Store:
         become model.safetensors, without a temporary file. `files` adds others: a list of paths, or a dict from
         names to paths or bytes. Only bytes that the store lacks are sent. If nothing has changed, the result is the
         version that exists. `include` and `exclude` are patterns for the files of a directory, such as "*.bin", or
-        else for the names of tensors.
+        else for the names of tensors. A link that leaves the directory needs `follow_links`, and a file that seems to
+        hold a token or a private key needs `allow_credentials`.
 
         A standby gets the new version as its difference to the newest one of NAME, or to `base`, such as the model
         that a fine-tune began with. With `keep`, all but the newest so many versions are then deleted, except those
@@ -77,7 +79,7 @@ class Store:
         logs a warning, because it has published.
         """
         texts, options = _publishing(labels, message, keep, now)
-        options += option("base", base and _text(base))
+        options += option("base", base and _text(base)) + _taking(follow_links, allow_credentials)
         row = self._push(name, source, options, "model.safetensors", files, include, exclude, progress)
         version = version_from({"labels": texts, "aliases": (), "message": message or "", **row})
         if row["unchanged"]:
@@ -94,6 +96,7 @@ class Store:
 
     def push_part(self, name: str, source: Source, *, folder: str, part: int, attempt: str | None = None,
                   files: Files = (), include: Sequence[str] = (), exclude: Sequence[str] = (),
+                  follow_links: bool = False, allow_credentials: bool = False,
                   progress: bool | None = None) -> Part:
         """Stores one writer's share of a version, which nobody sees until commit(). Parts count from 0, as ranks do.
 
@@ -101,6 +104,7 @@ class Store:
         for push(), but the tensors of part 3 become model-00003.safetensors.
         """
         options = option("folder", folder) + option("part", part := operator.index(part)) + option("attempt", attempt)
+        options += _taking(follow_links, allow_credentials)
         row = self._push(name, source, options, f"model-{part:05}.safetensors", files, include, exclude, progress)
         return Part(row["name"], row["folder"], row["part"], row.get("attempt"), row["bytes"], row["newBytes"])
 
@@ -377,6 +381,10 @@ def _publishing(labels: Mapping[str, object] | None, message: str | None, keep: 
 
 def _text(reference: Reference) -> str:
     return reference.reference if isinstance(reference, Version) else reference
+
+
+def _taking(follow_links: bool, allow_credentials: bool) -> list[str]:
+    return ["--follow-links"] * bool(follow_links) + ["--allow-credentials"] * bool(allow_credentials)
 
 
 def _listed(texts: Sequence[str]) -> builtins.list[str]:

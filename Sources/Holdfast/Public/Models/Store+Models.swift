@@ -20,6 +20,10 @@ public struct PushOptions: Sendable {
     public var include: [String] = []
     /// Files and directories that match one of these patterns are not pushed, whatever `include` says.
     public var exclude: [String] = []
+    /// Also takes the files outside of the directory that its links lead to. The Hub's cache needs no such option.
+    public var followsLinks = false
+    /// Also publishes files that hold what looks like a token or a private key, such as examples in a data set.
+    public var allowsCredentials = false
     /// Where a push from streams keeps files of unknown length until it ends; nil for `TMPDIR`, or else `/var/tmp`.
     public var spoolDirectory: String?
     /// Publishes only if `latest` is as said at that moment, and otherwise throws `preconditionFailed`. So two writers that
@@ -71,7 +75,7 @@ extension Store {
     /// - Parameters:
     ///   - progress: told of bytes that the cluster has.
     ///   - began: told the upload's ID at once, so that an interrupted push can be resumed with it.
-    /// - Throws: `invalidArgument` for malformed files, `preconditionFailed` if the directory changed meanwhile, `alreadyExists` where the
+    /// - Throws: `invalidArgument` for malformed files and for credentials, `preconditionFailed` if the directory changed meanwhile, `alreadyExists` where the
     ///   version has another content.
     public func push(
         _ path: String, as name: String, options: PushOptions = PushOptions(),
@@ -87,7 +91,8 @@ extension Store {
         progress: (@Sendable (TransferProgress) -> Void)?, began: (@Sendable (_ upload: String) -> Void)?
     ) async throws(HoldfastError) -> PushResult {
         let notes = try options.notes()
-        let selection = try FileSelection(include: options.include, exclude: options.exclude)
+        var selection = try FileSelection(include: options.include, exclude: options.exclude)
+        (selection.followsLinks, selection.allowsCredentials) = (options.followsLinks, options.allowsCredentials)
         try await checkPart(options, of: name)
         if let version = options.version { try await checkVersion(version, of: name, for: path, selection, cuts: cuts) }
         var warnings: [PushWarning] = []

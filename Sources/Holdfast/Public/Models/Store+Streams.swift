@@ -12,8 +12,8 @@ extension Store {
     /// resumed: if it fails or is cancelled, it aborts its upload. So `options` must have no `upload` and no patterns.
     ///
     /// - Parameter progress: told of bytes that the cluster has.
-    /// - Throws: `invalidArgument` for a bad path, a malformed file, or a wrong length or hash; `alreadyExists` where the
-    ///   version has another content. If a stream throws, its `HoldfastError` is passed on, and any other error becomes
+    /// - Throws: `invalidArgument` for a bad path, a malformed file, credentials, or a wrong length or hash; `alreadyExists`
+    ///   where the version has another content. If a stream throws, its `HoldfastError` is passed on, and any other error becomes
     ///   `unavailable`.
     @discardableResult
     public func push(
@@ -29,8 +29,10 @@ extension Store {
         var taken: ModelVersion?
         if let version = options.version { taken = try await takenVersion(version, of: name) }
         if options.part == nil { try await checkPolicies(of: name, for: files.map(\.path)) }
-        let plan = try await StreamPlan(files, spoolingIn: options.spoolDirectory, readsOnce: options.readsOnce) {
-            () async throws(HoldfastError) in
+        let plan = try await StreamPlan(
+            files, spoolingIn: options.spoolDirectory, readsOnce: options.readsOnce,
+            allowsCredentials: options.allowsCredentials
+        ) { () async throws(HoldfastError) in
             options.part == nil ? try await earlierManifest(of: name, version: options.version) : nil
         }
         if let taken, plan.isSized && taken.bytes != plan.totalBytes || taken.files != plan.fileCount {
