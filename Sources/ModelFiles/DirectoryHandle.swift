@@ -135,8 +135,9 @@ package final class DirectoryHandle: Sendable {
         }
     }
 
-    /// The names in this directory in the order of their bytes, without `.` and `..`.
-    package func names() throws(HoldfastError) -> [String] {
+    /// The names in this directory in the order of their bytes, without `.` and `..`. A name that is not UTF-8 is an
+    /// error, unless it is `skippingMalformed`.
+    package func names(skippingMalformed: Bool = false) throws(HoldfastError) -> [String] {
         let copy = openat(descriptor, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard copy >= 0 else { throw fileError("open directory", path, errno) }
         guard let stream = fdopendir(copy) else {
@@ -151,6 +152,7 @@ package final class DirectoryHandle: Sendable {
             guard let entry = readdir(stream) else { break }
             let bytes = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
             guard let name = String(validating: bytes, as: UTF8.self) else {
+                if skippingMalformed { continue }
                 let shown = bytes.map { byte -> String in
                     (0x20..<0x7F).contains(byte)
                         ? String(Unicode.Scalar(byte)) : "\\x" + Hex.encode([byte])

@@ -218,14 +218,41 @@ import Testing
         #expect(try found() == ["a": 6])
     }
 
-    @Test func `single files change nothing else, and belong to later pulls`() async throws {
+    @Test func `single files change nothing else, mix no versions, and belong to later pulls`() async throws {
         try await pull(["a": 1, "b": 2])
-        #expect(try await pull(["a": 3, "c": 4], only: ["c"]).files.map(\.path) == ["c"])
+        let mixture = await #expect(throws: HoldfastError.self) {
+            try await pull(["a": 3, "c": 4], only: ["c"], force: true)
+        }
+        #expect(mixture?.details["file"] == target("a") && !target.exists("c"))
+        #expect(try await pull(["a": 1, "c": 4], only: ["c"]).files.map(\.path) == ["c"])
         #expect(try found() == ["a": 1, "b": 2, "c": 4])
         let error = await #expect(throws: HoldfastError.self) { try await pull(["a": 3], only: ["c"]) }
         #expect(error?.code == .notFound)
         try await pull(["a": 3])
         #expect(try found() == ["a": 3])
+    }
+
+    @Test(arguments: [
+        "te/model.safetensors", "te/pytorch_model.bin.index.json", "te/model.fp16-00001-of-00002.safetensors",
+        "te/adapter_config.json",
+    ])
+    func `no pull leaves weights that a loader could take for the version's`(rival: String) async throws {
+        let own: [String: UInt8] = [
+            "model.safetensors": 9, "te/optimizer.pt": 9, "te/model.bin.old": 9, "te/q8.gguf": 9,
+        ]
+        for (path, byte) in own { try target.write(path, [byte]) }
+        try target.write(rival, [9])
+        let files: [String: UInt8] = ["te/pytorch_model.bin": 1, "te/vocab.txt": 2]
+        for only in [[], ["te"]] {
+            let error = await #expect(throws: HoldfastError.self) { try await pull(files, only: only, force: true) }
+            #expect(error?.details["file"] == target(rival) && !target.exists("te/vocab.txt"))
+        }
+        try await pull(files, only: ["te/vocab.txt"])
+        #expect(unlink(target(rival)) == 0)
+        try await pull(files)
+        #expect(try found() == own.merging(files) { $1 })
+        // The weights of an earlier pull are removed, and so are no rivals.
+        #expect(try await pull(["te/tf_model.h5": 3]).removed == files.keys.sorted())
     }
 
     @Test func `a forged record reaches nothing outside the directory`() async throws {

@@ -9,8 +9,8 @@ struct ModelPull: AsyncParsableCommand {
         abstract: "Update a directory to a version of a model.",
         discussion: """
             Files of earlier pulls are replaced or removed, and your own files stay. If you have edited a pulled file, \
-            the pull names it and changes nothing. To resume after an interruption, run the command again. A \
-            pull waits for another pull into the same directory.
+            or if a loader could take one of your files for the weights, the pull names it and changes nothing. To \
+            resume after an interruption, run the command again. A pull waits for another pull into the same directory.
 
             Example:
               holdfast model pull all-minilm

@@ -1,6 +1,5 @@
 internal import Glibc
 internal import HoldfastBase
-internal import Primitives
 internal import ReplicaCore
 internal import Storage
 internal import Synchronization
@@ -124,7 +123,7 @@ final class VersionShelf: Sendable {
             }
             let rest = files.filter { linked[Array($0.path.utf8)] == nil }
             let staging = try Staging(in: work, for: rest, tidying: true)
-            try self.requireRoom(for: rest, in: staging)
+            try staging.requireRoom(for: rest, in: self.home.folder.path)
             return (rest, linked, staging)
         }
         puller.meter.add(rest.reduce(puller.manifest.totalBytes) { $0 - $1.bytes }, wasPresent: true)
@@ -155,23 +154,6 @@ final class VersionShelf: Sendable {
         try work.move(temporary, to: name, in: above, replacing: true)
         // A file system without modes may refuse. The mode only guards against accidents.
         if let mode = try above.status(name)?.st_mode { _ = fchmodat(above.descriptor, name, mode & 0o444, 0) }
-    }
-
-    private func requireRoom(for files: [Manifest.File], in staging: Staging) throws(HoldfastError) {
-        var disk = statvfs()
-        // Some file systems tell no size. A write then reports the full disk.
-        guard fstatvfs(staging.directory.descriptor, &disk) == 0, disk.f_blocks > 0 else { return }
-        var needed: UInt64 = 0
-        for file in files {
-            let blocks = try staging.directory.status(staging.name(of: file))?.st_blocks ?? 0
-            needed += file.bytes - min(file.bytes, UInt64(blocks) * 512)
-        }
-        let free = UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
-        guard needed > free else { return }
-        throw HoldfastError(
-            .resourceExhausted,
-            "The disk of '\(home.folder.path)' is too full: the version needs \(ByteSize.text(needed)) "
-                + "more, and \(ByteSize.roundedDown(free)) are free. Make room.", details: ["file": home.folder.path])
     }
 
     // MARK: Checking

@@ -11,6 +11,8 @@ internal import Synchronization
 /// 3. A file is in the record before it gets its name, and until it is gone. So the next pull, of any version, can go on
 ///    wherever this one stops.
 /// 4. A pull succeeds only if all its files are still in place after the last one has arrived.
+/// 5. No pull leaves weights that a loader may take for the version's, or files that a pull of another version wrote
+///    at the version's paths. Force changes nothing about that.
 struct PullPlan: Sendable {
     /// The files to fetch.
     private(set) var wanted: [Manifest.File] = []
@@ -58,6 +60,44 @@ struct PullPlan: Sendable {
         for file in files { try await plan(file, known: known[Array(file.path.utf8)] ?? [], meter) }
         hashed = [:]
         if let refusal { throw refusal }  // Keeps (1).
+    }
+
+    /// Throws if the pull of `files` would leave a mixture of this version and something else. Keeps (5).
+    func refuseMixture(pulling files: [Manifest.File], of all: [Manifest.File], as model: ModelVersion)
+        async throws(HoldfastError)
+    {
+        let pulled = Set(before.entries.map(\.key))
+        // Whoever pulls only a tokenizer into the folder of a checkpoint means to keep the checkpoint's weights.
+        let hasWeights = files.contains { RivalWeights.isWeights($0.path) }
+        func refusal(_ paths: [String], _ fault: String, _ advice: String) -> HoldfastError {
+            let paths = paths.map { "\(root.path)/\($0)" }.sorted()
+            return HoldfastError(
+                .alreadyExists, "Nothing was changed, because \(fault): \(Self.list(paths)). \(advice)",
+                details: ["file": paths[0]])
+        }
+        let gone = Set(removed)
+        let rivals = try await WorkThreads.models.run { [root] () throws(HoldfastError) in
+            try RivalWeights.paths(below: root, of: all.map(\.path))
+        }.filter { !gone.contains($0) && (hasWeights || pulled.contains(Array($0.utf8))) }
+        var stale = rivals.filter { pulled.contains(Array($0.utf8)) }
+        if stale.count < rivals.count {
+            throw refusal(
+                rivals, "a loader could take other weights for those of \(model.reference)",
+                "Move these files away, or pull into another directory.")
+        }
+        let chosen = Set(files.map { Array($0.path.utf8) })
+        for file in all where files.count < all.count {
+            let entry = PullRecord.Entry(file)
+            guard !chosen.contains(entry.key), !before.entries.contains(entry),
+                pulled.contains(entry.key) || hasWeights && RivalWeights.isWeights(file.path),
+                case .file(let identity) = try await look(at: file.path)
+            else { continue }
+            if try await match(identity, among: [entry]) == nil { stale.append(file.path) }
+        }
+        guard !stale.isEmpty else { return }
+        throw refusal(
+            stale, "the directory would mix \(model.reference) with files of another version",
+            "Pull the whole version, or pull into another directory.")
     }
 
     /// Whether the directory is as it should be.
@@ -249,14 +289,18 @@ struct PullPlan: Sendable {
     private var refusal: HoldfastError? {
         let paths = conflicts.map { "\(root.path)/\($0.path)" }.sorted()
         guard let first = paths.first else { return nil }
-        var names = paths.prefix(10).map { "'\($0)'" }.joined(separator: ", ")
-        if paths.count > 10 { names += " and \(paths.count - 10) more" }
+        let names = Self.list(paths)
         let loss = conflicts.allSatisfy(\.wasPulled) ? "your edits of" : "your own content in"
         let them = paths.count == 1 ? "it" : "them"
         return HoldfastError(
             .alreadyExists,
             "Nothing was changed, because the pull would destroy \(loss) \(names). Move \(them) away, or add --force.",
             details: ["file": first])
+    }
+
+    private static func list(_ paths: [String]) -> String {
+        paths.prefix(10).map { "'\($0)'" }.joined(separator: ", ")
+            + (paths.count > 10 ? " and \(paths.count - 10) more" : "")
     }
 
     /// The paths of the directories above a path.

@@ -48,6 +48,7 @@ package struct Puller: Sendable {
             let plan = try await PullPlan(
                 files, isWhole: paths.isEmpty, in: root, force: force,
                 meter: TransferMeter(totalBytes: bytes, phase: .comparing, progress: progress))
+            try await plan.refuseMixture(pulling: files, of: manifest.files, as: model)
             var local = await WorkThreads.models.compute { LocalChunks(for: plan.wanted, of: manifest) }
             for path in plan.outgoing where !plan.wanted.isEmpty { try await local.scan(path, in: root) }
             local.pair(with: manifest)
@@ -93,7 +94,9 @@ package struct Puller: Sendable {
         let staging = try await WorkThreads.models.run { () throws(HoldfastError) -> Staging? in
             // A directory that is up to date may be read-only.
             if plan.isEmpty, try root.status(ModelPath.stagingName) == nil { return nil }
-            return try Staging(in: root, for: plan.wanted, tidying: isWhole)
+            let staging = try Staging(in: root, for: plan.wanted, tidying: isWhole)
+            try staging.requireRoom(for: plan.wanted, in: root.path)
+            return staging
         }
         guard let staging, !plan.isEmpty else { return plan }
         let fetched = try await fetch(plan.wanted, into: staging, reusing: local)  // Keeps (2).

@@ -1,6 +1,7 @@
 internal import Glibc
 internal import HoldfastBase
 internal import NIOCore
+internal import Primitives
 internal import ReplicaCore
 internal import Storage
 
@@ -33,6 +34,24 @@ struct Staging: Sendable {
                 try directory.unlink(name)
             }
         }
+    }
+
+    /// Throws unless the disk has room for what is still missing of `files`. The error names `place`. Blocks on the disk.
+    func requireRoom(for files: [Manifest.File], in place: String) throws(HoldfastError) {
+        var disk = statvfs()
+        // Some file systems tell no size. A write then reports the full disk.
+        guard fstatvfs(directory.descriptor, &disk) == 0, disk.f_blocks > 0 else { return }
+        var needed: UInt64 = 0
+        for file in files {
+            let blocks = try directory.status(name(of: file))?.st_blocks ?? 0
+            needed += file.bytes - min(file.bytes, UInt64(blocks) * 512)
+        }
+        let free = UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
+        guard needed > free else { return }
+        throw HoldfastError(
+            .resourceExhausted,
+            "The disk of '\(place)' is too full: the version needs \(ByteSize.text(needed)) "
+                + "more, and \(ByteSize.roundedDown(free)) are free. Make room.", details: ["file": place])
     }
 
     /// The name of a temporary file.
