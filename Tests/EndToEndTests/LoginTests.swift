@@ -104,6 +104,8 @@ extension EndToEndTests {
             }
             try await run("snapshot restore ~/backup --data ~/restored --listen HOST", says: "convert")
             try await serving("restored") {
+                try await run("login list", says: "*  local ")
+                try await run("login use local-2")
                 try await run("key get k", says: "v")
                 try await run("model list", token: ci, status: 77, says: "another cluster")
                 let converted = try await run("access token convert ~/restored/ca.pem", token: ci)

@@ -9,7 +9,7 @@ struct LoginCommand: ParsableCommand {
         abstract: "Save clusters with their tokens, and switch between them.",
         discussion: """
             A command that names no store uses the current login. With --endpoint, it takes the saved token of that \
-            cluster. Whoever starts a new cluster is logged in already.
+            cluster. Whoever starts a new cluster gets a login for it.
 
             Example:
               holdfast login add prod --endpoint 10.0.0.1

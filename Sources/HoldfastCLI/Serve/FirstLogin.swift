@@ -2,7 +2,7 @@ internal import Foundation
 internal import Holdfast
 internal import Logging
 
-/// Logs in the user who starts a cluster, so that the next command needs no option.
+/// Saves a login for the user who starts a cluster. Unless another one is current, the next command needs no option.
 enum FirstLogin {
     /// Saves the administrator's token in a node's directory, if there is one. A failure does not stop the node.
     static func save(from directory: String, at endpoint: String, wasEmpty: Bool, logger: Logger) {
@@ -16,21 +16,22 @@ enum FirstLogin {
             let after = try Logins.change { logins in
                 before = logins
                 for token in try GlobalOptions.tokens(inFile: file) {
-                    logins.adopt(token, at: address, wasEmpty: wasEmpty)
+                    logins.adopt(token, at: address)
                 }
             }
-            guard let name = after.current?.name else { return }
-            if name != before?.current?.name {
-                logger.notice(
-                    "Your commands now use this cluster, with the login '\(name)'.",
-                    metadata: before?.current.map { ["before": "\($0.name)"] })
-            } else if after.all.count != before?.all.count, let new = after.all.first {
-                logger.warning(
-                    """
-                    The login '\(name)' knows this address as a member of another cluster. If this node's disk is missing, \
-                    stop the node and mount the disk. To use the new cluster instead, type: holdfast login use \(new.name)
-                    """)
+            guard after.all.count != before?.all.count, let new = after.all.first?.name else { return }
+            guard let current = before?.current else {
+                return logger.notice("Your commands now use this cluster, with the login '\(new)'.")
             }
+            let lacksDisk = wasEmpty && current.members.count > 1 && current.members.contains(address)
+            let doubt =
+                " It knows this address as one of its members. If this node's disk is missing, stop the node and mount "
+                + "the disk."
+            logger.warning(
+                """
+                Your commands still use the login '\(current.name)', which is of another cluster.\(lacksDisk ? doubt : "") \
+                To use this node's cluster instead, type: holdfast login use \(new)
+                """)
         } catch {
             logger.warning(
                 "This node could not save a login for you. Give your commands --token-file \(file).",

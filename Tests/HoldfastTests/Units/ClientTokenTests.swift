@@ -105,9 +105,9 @@ import Transport
     @Test func `a restart of a node respects what the user has chosen and removed`() throws {
         let tokens = (0..<3).map { _ in Token(.client, authority: .zero) }
         var logins = try Logins.read(at: nil)
-        for (token, current) in [(0, "local"), (1, "local-2"), (0, "local")] {
+        for token in [0, 1, 0, 1] {
             logins.adopt(tokens[token], at: "h:1")
-            #expect(logins.current?.name == current)
+            #expect(logins.current?.name == "local")
         }
         logins.set(Login(name: "reader", endpoints: ["h:1"], token: tokens[2]))
         try logins.use("reader")
@@ -116,19 +116,15 @@ import Transport
         #expect(logins.current?.name == "reader" && logins.all.count == 2)
     }
 
-    @Test(arguments: [false, true])
-    func `a member whose disk is missing does not take over the commands, and a restored one does`(wasEmpty: Bool)
-        throws
-    {
+    @Test func `neither a new cluster nor a restored copy takes over the commands`() throws {
         var logins = try Logins.read(at: nil)
-        logins.set(
-            Login(name: "old", endpoints: [], members: ["h:1", "h:2", "h:3"], token: Token(.client, authority: .zero)))
+        let old = Login(name: "old", endpoints: ["h:1"], members: ["h:1"], token: Token(.client, authority: .zero))
+        logins.set(old)
         try logins.use("old")
-        let token = Token(.client, authority: .zero)
-        logins.adopt(token, at: "h:1", wasEmpty: wasEmpty)
-        // The node starts a second time.
-        logins.adopt(token, at: "h:1")
-        #expect(logins.current?.name == (wasEmpty ? "old" : "local") && logins.all.count == 2)
+        for (token, address) in [(Token(.client, authority: .zero), "h:1"), (old.token, "h:2")] {
+            logins.adopt(token, at: address)
+            #expect(logins.current == old && logins.all.count == 2)
+        }
     }
 
     @Test func `a waiting client asks for nothing that its token may not see`() async throws {

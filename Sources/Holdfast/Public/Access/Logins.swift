@@ -71,28 +71,21 @@ public struct Logins: Sendable, Equatable {
         if currentName == name { currentName = nil }
     }
 
-    /// Takes the first administrator's token of a node that has just started at `endpoint`. A new token becomes the current
-    /// login. A known one does so only if the current login is of an earlier node at this address.
-    ///
-    /// - Parameter wasEmpty: the node has started on an empty directory. If the current login knows it as one of several
-    ///   members, its disk may only be missing. Then that login stays the current one.
-    public mutating func adopt(_ token: Token, at endpoint: String, wasEmpty: Bool = false) {
+    /// Saves the first administrator's token of a node that has just started at `endpoint`. The new login becomes the
+    /// current one only if there is none.
+    public mutating func adopt(_ token: Token, at endpoint: String) {
         if var known = all.first(where: { $0.token.id == token.id }) {
-            if !known.allEndpoints.contains(endpoint) { known.members.append(endpoint) }
+            // A lone node may have moved. Any other login learns addresses only from its cluster, because a copy that
+            // was restored with the same secret has the same token.
+            guard known.endpoints.isEmpty, known.members.count == 1, known.members != [endpoint] else { return }
+            known.members.append(endpoint)
             set(known)
-            if let current, current.token.id != token.id, adopted.contains(current.token.id),
-                current.allEndpoints == [endpoint]
-            {
-                currentName = known.name
-            }
         } else if !adopted.contains(token.id) {
             var (name, number) = ("local", 1)
             while all.contains(where: { $0.name == name }) { (name, number) = ("local-\(number + 1)", number + 1) }
             set(Login(name: name, endpoints: [], members: [endpoint], token: token))
             adopted.append(token.id)
-            let members = current?.members ?? []
-            let mayLackItsDisk = wasEmpty && members.count > 1 && members.contains(endpoint)
-            if !mayLackItsDisk { currentName = name }
+            if current == nil { currentName = name }
         }
     }
 
