@@ -111,6 +111,25 @@ extension FaultTests {
             #expect(try await run("uploads", "list").document.list("uploads")?.isEmpty == true)
         }
 
+        @Test func aStoreOpensAndDeletesAfterAnotherProgramHasTakenItsReserve() async throws {
+            let (disk, scratch) = (try SmallDisk(mebibytes: 48), try ScratchDirectory())
+            let file = try scratch.write("m.bin", noise(6_000_000, seed: 3))
+            for words in [["push", "m", file], ["list"], ["list"], ["list"], ["delete", "m@1", "--now"]] {
+                if words[0] != "push" { try disk.fill() }
+                let outcome = try await Program.run(["model"] + words + ["--local", disk.path + "/store"])
+                #expect(outcome.status == 0, "\(words): \(outcome.error)")
+            }
+            #expect(disk.freeBytes > 4_000_000)
+        }
+
+        @Test func aPullThatDoesNotFitIsRefusedBeforeItWrites() async throws {
+            let (disk, scratch) = (try SmallDisk(mebibytes: 4), try ScratchDirectory())
+            let (file, local) = (try scratch.write("m.bin", noise(6_000_000, seed: 3)), ["--local", scratch("store")])
+            #expect(try await Program.run(["model", "push", "m", file] + local).status == 0)
+            let pull = try await Program.run(["model", "pull", "m", disk.path, "--json"] + local)
+            #expect(try pull.failure.text("code") == "resourceExhausted" && disk.freeBytes > 3_000_000)
+        }
+
         @Test func aFullLeaderHandsOverAndAFullFollowerHoldsNobodyUp() async throws {
             try await withSmallDisks { cluster, disks in
                 let leader = try await cluster.leader()

@@ -152,16 +152,18 @@ struct MemberStores: Sendable {
         if try directory.space().free < UInt64(directory.reserveBytes) / 2, try directory.releaseReserve() {
             logger.warning("The disk is almost full. This node uses its reserved space to start.")
         }
-        let rows: RowStore
-        do throws(RowStoreError) {
-            rows = try RowStore(path: path, options: options)
-        } catch {
-            guard error.cause == .noSpace, try directory.releaseReserve() else { throw error }
-            logger.warning("The disk is full. This node uses its reserved space to start.")
-            rows = try RowStore(path: path, options: options)
+        let room = StartRoom(directory.layout)
+        if try directory.space().free < StartRoom.sliceBytes { _ = try room.spend() }
+        while true {
+            do throws(RowStoreError) {
+                let rows = try RowStore(path: path, options: options)
+                rows.keepLocked(directory)
+                return rows
+            } catch {
+                guard error.cause == .noSpace, try directory.releaseReserve() || room.spend() else { throw error }
+                logger.warning("The disk is full. This node uses its reserved space to start.")
+            }
         }
-        rows.keepLocked(directory)
-        return rows
     }
 
     /// What consensus starts from; a log that does not hold the last applied entry (a crash within the install of a state snapshot)

@@ -24,6 +24,8 @@ package struct DataLayout: Sendable, Equatable {
     /// Where the process that has the directory answers others.
     package var socket: String { root + "/socket" }
     package var reserve: String { root + "/reserve" }
+    /// See `StartRoom`.
+    var startRoom: String { root + "/start-room" }
     package var log: String { root + "/log" }
     /// The rows as formatting made them; `RowsPlace` says where they are now.
     package var rows: String { root + "/rows" }

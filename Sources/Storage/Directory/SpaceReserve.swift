@@ -55,7 +55,7 @@ final class SpaceReserve: Sendable {
 
     private func extend(_ held: inout Int, to bytes: Int) throws(FileError) {
         do {
-            try allocate(bytes)
+            try Self.allocate(bytes, at: path)
             held = bytes
         } catch {
             _ = held == 0 ? unlink(path) : truncate(path, off_t(held))
@@ -63,7 +63,8 @@ final class SpaceReserve: Sendable {
         }
     }
 
-    private func allocate(_ bytes: Int) throws(FileError) {
+    /// Makes a file take so many bytes of the disk, durably.
+    static func allocate(_ bytes: Int, at path: String) throws(FileError) {
         let file = try OpenFile(path, O_WRONLY | O_CREAT)
         let number = chf_fallocate(file.descriptor, 0, off_t(bytes))
         if number == EOPNOTSUPP {
@@ -76,7 +77,7 @@ final class SpaceReserve: Sendable {
     }
 
     /// File systems without fallocate(2) get written zeros.
-    private func fill(_ file: borrowing OpenFile, _ bytes: Int) throws(FileError) {
+    private static func fill(_ file: borrowing OpenFile, _ bytes: Int) throws(FileError) {
         let zeros = [UInt8](repeating: 0, count: 1 << 20)
         for offset in stride(from: 0, to: bytes, by: zeros.count) {
             try file.write(Array(zeros.prefix(bytes - offset)), at: offset)

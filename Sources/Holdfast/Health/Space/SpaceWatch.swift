@@ -286,6 +286,7 @@ final class SpaceWatch: Sendable {
         do throws(DirectoryError) {
             switch order {
             case .keep:
+                try StartRoom(directory.layout).refill(freeBytes: look.freeBytes)
                 guard look.freeBytes > gate.highBytes else { break }
                 try directory.growReserve(
                     for: log.usedBytes + rows.numbers.tableBytes, spareBytes: look.freeBytes - gate.highBytes)
