@@ -1,3 +1,4 @@
+internal import Foundation
 internal import Holdfast
 internal import Logging
 
@@ -41,12 +42,20 @@ enum Place: Equatable {
     func open(_ configuration: NodeConfiguration, logger: Logger) async throws -> HoldfastNode {
         do throws(HoldfastError) {
             let node = try HoldfastNode(configuration, logger: logger)
+            let absent = absentStore
             try await node.start()
+            if let absent, configuration.createsStore { StandardError.line("Made a new store in \(absent)") }
             return node
         } catch {
             guard case .local = self, error.code != .invalidArgument else { throw error }
             throw Failure(error, status: ExitStatus.failed)
         }
+    }
+
+    /// The absolute path of a directory that holds no store yet.
+    private var absentStore: String? {
+        guard case .local(let directory) = self, !TypedPath.exists(directory + "/identity") else { return nil }
+        return URL(fileURLWithPath: directory).absoluteURL.path
     }
 
     private static func directory(_ path: String) throws(Failure) -> String {

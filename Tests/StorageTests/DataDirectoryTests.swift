@@ -102,6 +102,22 @@ import Testing
         #expect(try directory.tree() == before)
     }
 
+    @Test func `formatting is undone once its process has gone, unless other files lie beside it`() throws {
+        _ = refusal {
+            _ = try DataDirectory.format(at: path, DataDirectoryTests.request) { layout, _ throws(DirectoryError) in
+                #expect(!DataDirectory.isHalfFormatted(layout))
+                throw DirectoryError(.noSpace, "as if the process was killed")
+            }
+        }
+        try put([1], at: path + "/mine")
+        let before = try directory.tree()
+        try DataDirectory.undoInterruptedFormatting(at: path)
+        #expect(try directory.tree() == before && !Preparation.isDue(at: path))
+        #expect(unlink(path + "/mine") == 0 && Preparation.isDue(at: path))
+        try DataDirectory.undoInterruptedFormatting(at: path)
+        #expect(DataDirectory.isAbsentOrEmpty(path))
+    }
+
     @Test func `an interruption after the identity was written leaves a whole directory`() throws {
         try format()
         try put([], at: path + "/formatting")

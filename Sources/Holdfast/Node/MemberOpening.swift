@@ -144,7 +144,7 @@ struct MemberOpening: Sendable {
 
     private func openStores() async throws(HoldfastError) -> MemberStores {
         try await LaneThread.run("hf-open") { () throws(HoldfastError) in
-            if isLocal { try Self.requireStore(directory, creating: configuration.createsStore) }
+            if isLocal { try Self.requireStore(directory, creating: configuration.createsStore, logger) }
             let stores = try MemberStores.open(
                 at: directory, configuration: configuration, budget: budget, logger: logger)
             if isLocal { try Self.checkAlone(stores, directory) }
@@ -153,10 +153,11 @@ struct MemberOpening: Sendable {
     }
 
     /// Makes a missing store, or says that it is missing. Waits if another process is just making it.
-    private static func requireStore(_ directory: String, creating: Bool) throws(HoldfastError) {
+    private static func requireStore(_ directory: String, creating: Bool, _ logger: Logger) throws(HoldfastError) {
         do {
             try DataDirectory.inTurn(at: directory, creating: creating) {
-                if creating { return try formatIfAbsent(directory) }
+                try DataDirectory.undoInterruptedFormatting(at: directory)
+                if creating { return try formatIfAbsent(directory, logger) }
                 guard DataDirectory.isAbsentOrEmpty(directory) else { return }
                 throw HoldfastError(
                     .notFound,
@@ -169,9 +170,10 @@ struct MemberOpening: Sendable {
     }
 
     /// A local node makes its own directory: one member that nobody dials.
-    private static func formatIfAbsent(_ directory: String) throws(HoldfastError) {
+    private static func formatIfAbsent(_ directory: String, _ logger: Logger) throws(HoldfastError) {
         guard DataDirectory.isAbsentOrEmpty(directory) else { return }
         _ = try HoldfastNode.format(directory: directory, id: 1, cluster: "local", members: [1: NodeIdentity.noAddress])
+        logger.notice("This process has made a new store.", metadata: ["directory": "\(directory)"])
     }
 
     /// A member of several has no quorum without its peers: a local node would wait for them in vain.

@@ -82,14 +82,9 @@ extension DataDirectory {
         _ layout: DataLayout, _ identity: NodeIdentity, _ version: Int, _ reserveBytes: Int?,
         prepare: (DataLayout, NodeIdentity) throws(DirectoryError) -> Void
     ) throws(DirectoryError) -> NodeIdentity {
+        let mark = try beginFormatting(layout)
+        defer { chf_unlock(mark.descriptor) }
         do throws(FileError) {
-            try FileTree.makeDirectories(layout.root)
-            guard try FileTree.space(of: layout.root).free >= emptyBytes else {
-                throw FileError(action: "write", path: layout.root, number: ENOSPC)
-            }
-            // Exclusive: of two that format one directory, one is refused.
-            try OpenFile(layout.formatting, O_WRONLY | O_CREAT | O_EXCL).sync()
-            try FileTree.syncDirectory(layout.root)
             for directory in [layout.log, layout.rows, layout.quarantine] {
                 try FileTree.makeDirectory(directory)
                 try FileTree.syncDirectory(directory)
@@ -123,6 +118,25 @@ extension DataDirectory {
             throw DirectoryError(error, doing: "format \(layout.root)")
         }
         return identity
+    }
+
+    /// Makes the file `formatting`, and locks it, so that others can tell whether this process still lives.
+    private static func beginFormatting(_ layout: DataLayout) throws(DirectoryError) -> OpenFile {
+        do throws(FileError) {
+            try FileTree.makeDirectories(layout.root)
+            guard try FileTree.space(of: layout.root).free >= emptyBytes else {
+                throw FileError(action: "write", path: layout.root, number: ENOSPC)
+            }
+            // Exclusive: of two that format one directory, one is refused.
+            let mark = try OpenFile(layout.formatting, O_WRONLY | O_CREAT | O_EXCL)
+            // On a file system without locks, nobody can take this one either.
+            _ = try? OpenLock.lock(mark)
+            try mark.sync()
+            try FileTree.syncDirectory(layout.root)
+            return mark
+        } catch {
+            throw DirectoryError(error, doing: "format \(layout.root)")
+        }
     }
 
     /// Why no cluster can begin in a directory that a restore has left.

@@ -27,8 +27,9 @@ package final class Preparation: Sendable {
     private let layout: DataLayout
     private let lock: Mutex<OpenLock?>
 
-    /// Whether the directory is absent, is empty, or holds an interrupted preparation.
+    /// Whether the directory is absent, is empty, or holds an interrupted preparation or formatting.
     package static func isDue(at path: String) -> Bool {
+        if DataDirectory.isHalfFormatted(DataLayout(path)) { return true }
         do throws(FileError) {
             let found = try FileTree.names(in: path).filter { $0 != "lost+found" && $0 != RestoreDirectory.name }
             return !found.contains("identity") && (found.contains("preparing") || found.allSatisfy(names.contains))
@@ -75,15 +76,8 @@ package final class Preparation: Sendable {
         do throws(FileError) {
             try FileTree.replace(layout.preparing, with: SealedText(kind: Self.kind, version: 1, fields: fields).bytes)
             // See (3).
-            let keys = KeyFiles(layout)
-            if !isResumed { try FileTree.remove(keys.key) }
-            for made in [
-                layout.log, layout.rows, layout.quarantine, layout.chunks, layout.peers, layout.reserve, layout.lineage,
-                layout.address, layout.identity, layout.formatting, keys.trust, keys.authority, keys.token,
-            ] {
-                try FileTree.removeTree(made)
-                try FileTree.removeTree(made + ".new")
-            }
+            if !isResumed { try FileTree.remove(KeyFiles(layout).key) }
+            for made in DataDirectory.formattedPaths(layout) { try FileTree.removeTree(made) }
         } catch {
             throw DirectoryError(error, doing: "format \(layout.root)")
         }
