@@ -1,5 +1,6 @@
 internal import Primitives
 internal import ChunkReplication
+internal import Logging
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
@@ -20,6 +21,8 @@ struct RoutedUploads: UploadPlane {
     var part: Part.Name?
     /// Set if the upload commits these parts. They hold its room in the quotas, so it reserves none.
     var ends: Part.Folder?
+    /// Is told of the upload before it begins.
+    var note: UploadNote?
     private let sealing = Mutex<Bool>.Box(false)
     /// Whether the upload may have become a part.
     var hasAskedToSeal: Bool { sealing.mutex.withLock { $0 } }
@@ -48,6 +51,11 @@ struct RoutedUploads: UploadPlane {
     func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64 = 0) async throws(HoldfastError)
         -> UploadOpening
     {
+        do throws(HoldfastError) {
+            if let note { try await WorkThreads.models.run { () throws(HoldfastError) in try note.write(upload) } }
+        } catch {
+            router.logger.info("A repeat of this push cannot find its upload.", metadata: ["error": "\(error)"])
+        }
         var deadline = store.deadline
         // Set if the upload ended between `uploadBegin` and `uploadReserve`, unless a crowd can explain that.
         var ended: UploadOpening?

@@ -1,4 +1,4 @@
-internal import HoldfastBase
+package import HoldfastBase
 internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
@@ -73,6 +73,9 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
             } catch var error {
                 if error.code == .alreadyExists {
                     error.message += " It was begun with other files. Push again, without the upload's ID."
+                }
+                if error.code == .alreadyExists || error.code == .preconditionFailed {
+                    error.details["reason"] = HoldfastError.otherUpload
                 }
                 throw error
             }
@@ -197,4 +200,9 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
             next += ids.count
         }
     }
+}
+
+extension HoldfastError {
+    /// The detail `reason` if an upload takes no chunks of this push, because it has others or was published.
+    package static let otherUpload = "otherUpload"
 }

@@ -6,7 +6,7 @@ internal import ReplicaCore
 public struct PushOptions: Sendable {
     /// The version to publish; nil for the next number, or for no new version if the latest one has this content.
     public var version: String?
-    /// The upload to resume, 32 hex digits; nil begins one.
+    /// The upload to resume, 32 hex digits. Nil resumes the one that the same push has left on this machine, or begins one.
     public var upload: String?
     /// Bytes sent per second at most; nil for as fast as it goes.
     public var rateLimitBytesPerSecond: UInt64?
@@ -43,6 +43,8 @@ public struct PushOptions: Sendable {
     package var isRepair = false
     /// Makes the files this part, and no version. The result's `model` then only describes the files.
     var part: Part.Name?
+    /// Where the push records its upload for a repeat.
+    var note: UploadNote?
     /// Whether streams can be opened only once. They are then never written to `spoolDirectory`.
     package var readsOnce = false
 
@@ -82,7 +84,9 @@ extension Store {
         progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil
     ) async throws(HoldfastError) -> PushResult {
         try await withEitherCuts(of: name, options) { (cuts) async throws(HoldfastError) in
-            try await push(path, as: name, options: options, cuts: cuts, progress: progress, began: began)
+            try await resumingEarlier(path, as: name, options) { (options) async throws(HoldfastError) in
+                try await push(path, as: name, options: options, cuts: cuts, progress: progress, began: began)
+            }
         }
     }
 
@@ -100,7 +104,7 @@ extension Store {
         var result: PushResult
         var plane = RoutedUploads(
             store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired)
-        plane.part = options.part
+        (plane.part, plane.note) = (options.part, options.note)
         do throws(HoldfastError) {
             result = try await Pusher.push(
                 path, as: name, version: options.version, upload: options.upload, selection: selection,

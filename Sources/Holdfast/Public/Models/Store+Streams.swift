@@ -23,6 +23,16 @@ extension Store {
         guard options.upload == nil, options.include.isEmpty, options.exclude.isEmpty else {
             throw HoldfastError(.invalidArgument, "A push from streams takes no upload to resume, and no patterns.")
         }
+        guard options.readsOnce else { return try await push(streams: files, as: name, options, progress) }
+        return try await replacingEarlier(of: name, options) { (options) async throws(HoldfastError) in
+            try await push(streams: files, as: name, options, progress)
+        }
+    }
+
+    private func push(
+        streams files: [FileSource], as name: String, _ options: PushOptions,
+        _ progress: (@Sendable (TransferProgress) -> Void)?
+    ) async throws(HoldfastError) -> PushResult {
         let notes = try options.notes()
         try NameRules.check(name)
         try await checkPart(options, of: name)
@@ -42,7 +52,7 @@ extension Store {
         var plane = RoutedUploads(
             store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired,
             needsListing: options.needsListing, isRepair: options.isRepair)
-        plane.part = options.part
+        (plane.part, plane.note) = (options.part, options.note)
         var result = try await Pusher.push(
             plan, as: name, version: options.version, rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
             plane: plane, base: { await base(options.base, of: name, warnings: &baseWarnings) }, progress: progress,
