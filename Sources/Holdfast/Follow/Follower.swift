@@ -28,8 +28,8 @@ public final class Follower: Sendable {
         public var onSwitch: (@Sendable (ServedVersion) async throws -> Void)?
         /// Also runs `onSwitch` for the version that is in force at the start.
         public var runsOnSwitchAtStart = false
-        /// Throws if the version in force is not healthy. Three failures in a row count: they undo a rollout, and are
-        /// reported at other times. It is cancelled before a switch, and after `checkTimeout`.
+        /// Throws if the version in force is not healthy. After its first pass, one failure undoes a rollout. At other
+        /// times, three failures in a row are reported. It is cancelled before a switch, and after `checkTimeout`.
         public var check: (@Sendable (ServedVersion) async throws -> Void)?
         /// The pause between two checks.
         public var checkInterval = Duration.seconds(5)

@@ -26,8 +26,7 @@ extension FollowerPlan {
         // A rollback may return to the version that a rollout has just brought.
         let hasReturned = isRestored && before?.named?.identity != wanted.identity
         guard old?.identity != wanted.identity || new.isRollback || hasReturned else { return }
-        let isProven = !position.needsReader(wanted.identity)  // Keeps (7).
-        let isPrevious = admission == nil && wanted.identity == disk.previous?.identity && isProven
+        let isPrevious = admission == nil && wanted.identity == disk.previous?.identity
         guard let old, let before else {
             let isOlder = disk.current.map { ModelName.precedes(wanted.version, $0.version) } == true
             let isBack = isPrevious && (isOlder || position.rollout != nil)
@@ -40,7 +39,7 @@ extension FollowerPlan {
         )
         wentBack = new.isRollback || isRestored || isOut || isOlder || wanted.identity == position.accepted
         let returns =
-            isRestored || (isOlder && isPrevious) || (isOut && isProven && wanted.identity == before.named?.identity)
+            isRestored || (isOlder && isPrevious) || (isOut && wanted.identity == before.named?.identity)
         trusted = returns ? wanted.identity : nil
         if hasReturned {
             setbacks.clear(wanted.identity)
@@ -62,51 +61,51 @@ extension FollowerPlan {
         if ending == nil { ending = (failure, false) }
     }
 
-    /// Ends the switch or the command, if it is for another version. A trial of the trusted one begins again, without readers.
+    /// Ends the switch or the command, if it is for another version.
     private mutating func abandonAll(but wanted: ModelVersion) {
         switch job?.job {
         case .switchTo(let version, _, _) where version.identity != wanted.identity: cancelJob()
-        case .accept(let version, _, _) where version.identity != wanted.identity:
+        case .accept(let version, _) where version.identity != wanted.identity:
             if settings.hasCommand, job?.isCancelled == false {
                 tell(.notice, "Version \(version.version) was taken back, so the follower ends its command.")
             }
             cancelJob()
-        case .accept(let version, _, true) where version.identity == trusted: cancelJob()
         default: break
         }
     }
 
     // MARK: Jobs
 
-    /// - Parameter readers: what they have said in a trial or a check.
+    /// - Parameter readers: what they have said in a check.
     mutating func jobEnded(_ error: HoldfastError?, _ new: Disk, readers: ReadersAnswer = .nobody, now: Time) {
         guard let (ended, since, isCancelled) = job.take() else { return }
         disk = new
         if let error, noteRemoval(error) { return }
-        adoptNeedOfReader()
         switch ended {
         case .reopen: if let error { stop(error) } else { adopt(new) }
         case .switchTo(let version, let moved, let standingSince):
             if let error, error.code != .outcomeUnknown {
                 guard !isCancelled, standingSince == nil else { return }
-                if error.isOfReader {
-                    refuse(version.identity, in: version.identity == goal?.next?.identity ? admission?.id : nil, error)
-                    if isBarred(version) { return }
-                } else {
+                guard error.isOfReader else {
                     whole[version.root] = nil
+                    return fail(version.identity, version.version, error, pauseMax: Setbacks.fetchPause, now: now)
                 }
-                return fail(version.identity, version.version, error, pauseMax: Setbacks.fetchPause, now: now)
+                // Without a reader, nobody has judged the version. So a rollout waits for one until its deadline.
+                let isJudged = !error.isLackOfReader
+                let rollout = isJudged && version.identity == goal?.next?.identity ? admission?.id : nil
+                refuse(version.identity, in: rollout, error)
+                if isBarred(version) { return }
+                let pauseMax = isJudged ? Setbacks.commandPause : Setbacks.fetchPause
+                return fail(version.identity, version.version, error, pauseMax: pauseMax, now: now)
             }
             if let error { tell(.notice, error.message) }
             (position, health, isMisplaced, due.quiet) = (moved, HealthWatch(), false, now + Self.quiet)
-            adoptNeedOfReader()
             if served == nil, let current = new.current, new.position?.accepted == current.identity {
                 position.alias = new.position?.alias
                 return accepted(current, true, nil, isCancelled: false, now: now)
             }
             duty = isCancelled && served == nil ? .retreat(nil) : .trial
-        case .accept(let version, let isTrial, _):
-            if readers != .nobody || error?.isOfReader == true { position.setNeedsReader(version.identity) }
+        case .accept(let version, let isTrial):
             accepted(version, isTrial, error, isCancelled: isCancelled, now: now)
         case .pointBack: pointedBack(error, now: now)
         case .check(let version):
@@ -124,12 +123,6 @@ extension FollowerPlan {
         }
     }
 
-    /// Copies the mark that a job has saved before it asked the readers. This keeps (7) if the job is cancelled.
-    private mutating func adoptNeedOfReader() {
-        guard let identity = disk.current?.identity, disk.position?.needsReader(identity) == true else { return }
-        position.setNeedsReader(identity)
-    }
-
     /// Keeps (2) and (3).
     private mutating func accepted(
         _ version: ServedVersion, _ isTrial: Bool, _ error: HoldfastError?, isCancelled: Bool, now: Time
@@ -141,7 +134,7 @@ extension FollowerPlan {
         if var error {
             guard !isNew else {
                 // The version that a rollback has left may have wrecked the engine. It must not bar the way back.
-                if !isCancelled || error.isOfReader, version.identity != trusted {
+                if !isCancelled, version.identity != trusted {
                     refuse(version.identity, in: rolloutInForce, error)
                 }
                 return duty = .retreat((version, error))
@@ -152,9 +145,6 @@ extension FollowerPlan {
         } else {
             (position.accepted, position.isCommandOwed) = (version.identity, isStandIn)
             if position.refusal?.identity == version.identity { position.refusal = nil }
-            if isNew, position.rollout == nil, rolloutInForce == nil {
-                position.setNeedsReader(version.identity, false)
-            }
             if isNew || version.identity == wanted?.identity { position.alias = settings.alias }
             setbacks.clear(version.identity, Setbacks.owed)
             (behindSince, health) = (isNew ? nil : behindSince, HealthWatch())
@@ -164,6 +154,7 @@ extension FollowerPlan {
 
     /// Records that a version must not be served. Keeps (6).
     private mutating func refuse(_ identity: String, in rollout: UInt64?, _ error: HoldfastError) {
+        if error.isOfReader, !error.isLackOfReader { position.setProven(identity, false) }
         if let known = position.refusal?.rollout, known == goal?.rollout?.id { return }
         let wasOfCommand = position.refusal.map { $0.identity == identity && !$0.isOfReader } == true
         position.refusal = .init(identity: identity, rollout: rollout, reason: error.message)
@@ -192,17 +183,16 @@ extension FollowerPlan {
     private mutating func checked(
         _ version: ServedVersion, _ error: HoldfastError?, began: Time, readers: ReadersAnswer, now: Time
     ) {
+        if error == nil, readers == .loading { return health.postpone(now: now) }
         var (error, rules) = (error, settings.check)
-        if rolloutInForce != nil {
-            if readers != .nobody || error?.isOfReader == true { position.setNeedsReader(version.identity) }
-            // The new version may have killed them.
-            if error == nil, position.needsReader(version.identity), readers != .passed {
-                error = HoldfastError(.preconditionFailed, "All readers that checked this version have ended.")
-            }
+        rules.isStrict = rolloutInForce != nil && error != nil
+        // The new version may have killed them. A worker that is only restarted has three checks to come back.
+        if rolloutInForce != nil, error == nil, readers == .ended {
+            error = HoldfastError(.preconditionFailed, "All readers that checked this version have ended.")
         }
         // The grace is for an engine that is loading, and readers do not ask the engine.
         if !settings.hasCheck { rules.grace = .zero }
-        let (before, hasChecked) = (health.failure, settings.hasCheck || readers != .nobody || error != nil)
+        let (before, hasChecked) = (health.failure, settings.hasCheck || readers == .passed || error != nil)
         health.note(error, began: began, hasChecked: hasChecked, rules, now: now)
         guard let failure = health.failure else {
             if before != nil, hasChecked { tell(.notice, "Version \(version.version) passes its check again.") }

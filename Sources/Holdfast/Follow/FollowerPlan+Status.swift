@@ -12,7 +12,7 @@ extension FollowerPlan {
         var home: String?
         var preparedRoot: String?
         var error: String?
-        /// The version that `--keep` should spare.
+        /// The version on its way into force, which `--keep` should spare.
         var fetching: String?
         /// Since when it has waited for a version.
         var behindSince: Time?
@@ -25,14 +25,15 @@ extension FollowerPlan {
     var status: Status {
         var status = Status(current: isMisplaced || isRemoved ? nil : disk.current, behindSince: behindSince)
         status.home = goal?.named.flatMap { $0.name == settings.model ? nil : $0.name }
-        var isSwitching = false
-        if case .switchTo = job?.job { isSwitching = true }
+        var arriving: ModelVersion?
+        if case .switchTo(let version, _, _) = job?.job { arriving = version }
         status.isSettled =
-            status.current != nil && served != nil && !isSwitching && (!owesCommand || setbacks[Setbacks.owed] != nil)
+            status.current != nil && served != nil && arriving == nil
+            && (!owesCommand || setbacks[Setbacks.owed] != nil)
         status.preparedRoot = goal?.next.flatMap { whole[$0.root] == nil ? nil : $0.root }
         status.error = (problem ?? setbacks.error(among: setbackKeys) ?? health.failure)?.message
         if let wanted, isBarred(wanted) { status.error = status.error ?? position.refusal?.reason }
-        let fetched = fetch?.fetch.version.flatMap { $0.identity == goal?.next?.identity ? nil : $0 }
+        let fetched = (arriving ?? fetch?.fetch.version).flatMap { $0.identity == goal?.next?.identity ? nil : $0 }
         status.fetching = (overtaken?.version ?? fetched)?.version
         guard let rollout = goal?.rollout, !settings.endsWhenReady else { return status }
         status.rollout = rollout.id

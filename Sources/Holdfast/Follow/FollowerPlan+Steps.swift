@@ -14,10 +14,7 @@ extension FollowerPlan {
         } else if behindSince == nil {
             behindSince = now
         }
-        if let named = goal?.named, served?.identity == named.identity {
-            position.rollout = nil
-            if rolloutInForce == nil { position.setNeedsReader(named.identity, false) }
-        }
+        if let named = goal?.named, served?.identity == named.identity { position.rollout = nil }
         if ending == nil {
             arrangeJob(now: now)
             endIfReady(now: now)
@@ -66,7 +63,7 @@ extension FollowerPlan {
 
     private mutating func arrangeJob(now: Time) {
         if let job {
-            if case .accept(_, false, _) = job.job, wentBack, let (version, _) = target(now: now),
+            if case .accept(_, false) = job.job, wentBack, let (version, _) = target(now: now),
                 setbacks[version.identity] == nil
             {
                 cancelJob()  // Keeps (5).
@@ -87,7 +84,6 @@ extension FollowerPlan {
         let saved = disk.position
         if let job = saveJob(now: now),
             saved?.accepted != position.accepted || saved?.refusal != position.refusal
-                || saved?.needingReader != position.needingReader
                 || (saved?.isCommandOwed == true && !position.isCommandOwed)
         {
             return job
@@ -111,7 +107,7 @@ extension FollowerPlan {
         switch duty {
         case .trial:
             duty = nil
-            return .accept(current, isTrial: true, asksReaders: current.identity != trusted)
+            return .accept(current, isTrial: true)
         case .retreat: return .pointBack
         case .announce:
             duty = nil
@@ -136,10 +132,14 @@ extension FollowerPlan {
         var moved = position
         (moved.revision, moved.alias) = (goal?.revision ?? 0, position.alias ?? settings.alias)
         moved.isCommandOwed = settings.hasCommand || isStandIn  // Keeps (3).
+        // Keeps (7). A rollout's version has served well only when the alias has named it.
+        if let served {
+            moved.setProven(served.identity, position.rollout == nil && health.failure?.isOfReader != true)
+        }
+        if version.identity != trusted { moved.setProven(version.identity, false) }
         // Nobody has a say then, so neither a stop nor a crash may take it back.
-        if !settings.hasCommand, version.identity == trusted { moved.accepted = version.identity }
+        if !settings.hasCommand, moved.isProven(version.identity) { moved.accepted = version.identity }
         moved.rollout = version.identity == goal?.next?.identity ? admission?.id : nil
-        if version.identity == trusted { moved.setNeedsReader(version.identity, false) }
         (overtaken, duty) = (nil, nil)
         return .switchTo(version, moved, standingSince: standingSince)
     }

@@ -15,7 +15,8 @@ internal import ReplicaCore
 /// 5. Moves forward end one fetch at most, until the follower has caught up. A move back ends whatever serves the
 ///    version that it leaves.
 /// 6. A version that was refused in a rollout does not come into force again in that rollout.
-/// 7. If readers were there to check a version, one must pass it, even after a restart. A rollback is exempt.
+/// 7. Once readers have checked in a directory, a version comes into force only after one of them has passed it. Only
+///    the way back to a version that has served well here needs no reader.
 struct FollowerPlan {
     /// The time since the follower's start.
     typealias Time = Duration
@@ -64,11 +65,11 @@ struct FollowerPlan {
         /// Opens the directory again, after somebody has removed it.
         case reopen
         /// With `standingSince`, it first makes sure that nobody has taken the version back after this revision.
-        /// It fails if the version needs a reader, and none is there.
-        /// Without a command or a checking reader, the switch also accepts the version. That saves one fsync.
+        /// If the position says that the version needs a reader, the readers check it before the switch.
+        /// Without a command, the switch also accepts the version. That saves one fsync.
         case switchTo(ModelVersion, FollowerPosition, standingSince: Revision?)
-        /// Runs the command: as a trial after a switch, or because it is owed. The readers' checks may come first.
-        case accept(ServedVersion, isTrial: Bool, asksReaders: Bool = false)
+        /// Runs the command: as a trial after a switch, or because it is owed.
+        case accept(ServedVersion, isTrial: Bool)
         case pointBack
         case check(ServedVersion)
         case save(FollowerPosition)
@@ -143,7 +144,7 @@ struct FollowerPlan {
     var hasSkipped = false
     /// The last move of the wanted version went back.
     var wentBack = false
-    /// The version that a rollback returns to. It waits for no reader, since one may hang.
+    /// The version that a rollback returns to. If it has served well here, it waits for no reader, since one may hang.
     var trusted: String?
     /// The root for which the disk had no room.
     var cramped: String?
@@ -198,7 +199,7 @@ struct FollowerPlan {
     /// version that a reader has refused, because no reader runs yet to check it again.
     func isBarred(_ version: ModelVersion) -> Bool {
         guard let refusal = position.refusal, refusal.identity == version.identity else { return false }
-        if settings.endsWhenReady { return served != nil && (position.needsReader(version.identity) || isStandIn) }
+        if settings.endsWhenReady { return served != nil && (refusal.isOfReader || isStandIn) }
         return isStandIn && !refusal.isOfReader
     }
 

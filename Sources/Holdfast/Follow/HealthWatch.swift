@@ -1,11 +1,14 @@
 internal import ModelFiles
 
 /// The checks of the version in force. Three failures in a row count, once the check has passed or its grace is over.
+/// In a rollout, any failure after the first pass counts.
 struct HealthWatch {
     struct Settings {
         var interval = Duration.seconds(5)
         var grace = Duration.seconds(30)
         var timeout = Duration.seconds(30)
+        /// After the first pass, one failure is enough.
+        var isStrict = false
 
         var lateness: HoldfastError { HoldfastError(.preconditionFailed, "It did not end in time.") }
     }
@@ -25,6 +28,9 @@ struct HealthWatch {
             + (isWatched && !last.hasChecked ? min(settings.interval, .milliseconds(500)) : settings.interval)
     }
 
+    /// Plans the next check after one that has neither passed nor failed.
+    mutating func postpone(now: FollowerPlan.Time) { last = (now, true) }
+
     mutating func note(
         _ error: HoldfastError?, began: FollowerPlan.Time, hasChecked: Bool, _ settings: Settings,
         now: FollowerPlan.Time
@@ -33,6 +39,10 @@ struct HealthWatch {
         guard let error else { return (passedAt, failure, failures) = (began, nil, 0) }
         failures += 1
         if error.isOfReader { return failure = error }
+        if settings.isStrict, passedAt != nil {
+            return failure = HoldfastError(
+                .preconditionFailed, "The check has passed, and then failed. \(error.message)")
+        }
         guard failures >= 3, passedAt != nil || now - (first ?? now) >= settings.grace else { return }
         failure = HoldfastError(
             .preconditionFailed, "The check has failed \(failures) times in a row. \(error.message)")

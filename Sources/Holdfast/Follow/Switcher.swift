@@ -127,31 +127,22 @@ actor Switcher {
                 await directory.close()
                 directory = try await open()
             case .switchTo(let version, var position, let standingSince):
-                if let standingSince { try await requireStanding(version, since: standingSince) }
-                if try await directory.hasCheckers() {
-                    position.setNeedsReader(version.identity, version.identity != plan.trusted)
-                } else if position.needsReader(version.identity), position.accepted != version.identity {
-                    throw position.lackOfReader(version.identity)
-                }
                 // This only looks whether somebody has touched the files.
                 try await directory.prepare(version, from: store.chunkSource)
-                if !position.isCommandOwed, position.refusal == nil, !position.needsReader(version.identity),
-                    try await directory.isUnchecked()
-                {
+                if position.needsReader(version.identity) {
+                    try await directory.requireReadersToPass(version, patience: Self.trialPatience)
+                }
+                if let standingSince { try await requireStanding(version, since: standingSince) }
+                if !position.isCommandOwed, position.refusal == nil {
                     (position.accepted, position.alias) = (version.identity, plan.settings.alias)
                 }
                 try Task.checkCancellation()
                 try await directory.switchTo(version, position: position)
-            case .accept(let version, _, let asksReaders):
-                if asksReaders {
-                    readers = try await directory.askCheckersFirst(about: version, patience: Self.trialPatience)
-                }
-                try await options.onSwitch?(version)
+            case .accept(let version, _): try await options.onSwitch?(version)
             case .pointBack: try await directory.switchBack()
             case .check(let version):
                 try await options.check?(version)
-                readers = try await directory.askCheckers(
-                    about: version, patience: options.checkTimeout, isBinding: plan.rolloutInForce != nil)
+                readers = try await directory.askReaders(about: version, patience: options.checkTimeout)
             case .save(let position): try await directory.save(position)
             case .inspect: try await keepInPlace()
             }

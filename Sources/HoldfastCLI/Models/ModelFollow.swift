@@ -18,8 +18,8 @@ struct ModelFollow: AsyncParsableCommand {
             HOLDFAST_MODEL_PATH and HOLDFAST_MODEL_ROOT in its environment. If that command fails, the follower \
             switches back to the old version, runs the command for it, and tries the new version later.
 
-            The command of --check runs every five seconds, with the same variables. Three failures in a row undo a \
-            rollout. At other times, the follower only reports them.
+            The command of --check runs every five seconds, with the same variables. After its first pass, one \
+            failure undoes a rollout. At other times, the follower only reports three failures in a row.
 
             Example:
               holdfast model follow llama@prod ./llama

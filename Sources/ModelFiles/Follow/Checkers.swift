@@ -5,18 +5,30 @@ internal import ReplicaCore
 
 /// What came of a question to the readers, if none has refused the version.
 package enum ReadersAnswer: Sendable {
-    /// No reader checks.
+    /// No reader has ever checked in this directory.
     case nobody
-    /// All who were asked have ended without an answer.
+    /// All readers have ended without an answer.
     case ended
+    /// None has answered, but one has come late, and is still loading the version.
+    case loading
     case passed
 }
 
 /// Asks the processes that read a directory to check a version. Python workers do so with `follow(check=…)`.
 /// Docs/Reference/DataFormat.md describes the files. Every call blocks on the disk.
 ///
-/// Each one locks a file in `checkers`, and writes there its answer to the file `question`.
+/// Each one locks a file in `checkers`, and writes there its answer to the file `question`. That folder stays, so the
+/// directory remembers that its versions need a check.
 struct Checkers: Sendable {
+    /// The version that a question is about.
+    struct Subject {
+        let name, version, root: String
+
+        init(_ name: String, _ version: String, root: String) {
+            (self.name, self.version, self.root) = (name, version, root)
+        }
+    }
+
     private struct Question: Encodable {
         var id: String
         var name, version, root, path: String
@@ -28,6 +40,8 @@ struct Checkers: Sendable {
         var isFirst: Bool?
         /// The root that it is checking.
         var checking: String?
+        /// The roots that it is loading and checking for the first time.
+        var loading: [String]?
     }
 
     private static let death = HoldfastError.ofReader("A reader has died during its check.")
@@ -37,10 +51,27 @@ struct Checkers: Sendable {
 
     init(_ home: FollowerHome) { self.home = home }
 
+    /// Whether a reader has ever checked here.
+    func areExpected() throws(HoldfastError) -> Bool { try home.own.existing("checkers") != nil }
+
+    /// The error for a version that needs a reader and has none.
+    ///
+    /// - Parameter reason: why the last try of this version has failed.
+    func lack(after reason: String?) -> HoldfastError {
+        let lack = "No reader is there to check it, so it waits."
+        let earlier = reason.map { $0.contains(lack) ? $0 : "\($0) \(lack)" }
+        let advice = " Start a worker with a check. To do without checks, remove '\(home.own.path)/checkers'."
+        let text = earlier ?? lack
+        var error = HoldfastError.ofReader(text.hasSuffix(lack) ? text + advice : text)
+        error.details["readers"] = "none"
+        return error
+    }
+
     /// Puts the question. All readers that lived before this call will see it.
-    func ask(about version: ServedVersion) throws(HoldfastError) {
+    func ask(about version: Subject) throws(HoldfastError) {
         let question = Question(
-            id: id, name: version.name, version: version.version, root: version.root, path: home.place(of: version.id))
+            id: id, name: version.name, version: version.version, root: version.root,
+            path: home.place(of: String(version.root.prefix(40))))
         try home.own.write(Array(try JSONForm.encode(question).readableBytesView), to: "question.new")
         try home.own.move("question.new", to: "question", in: home.own, replacing: true)
     }
@@ -66,16 +97,21 @@ struct Checkers: Sendable {
         return living
     }
 
-    /// Those of these readers who may still answer, and whether one has passed the version. Throws if one refuses the
+    /// Those of these readers who may still answer, and the best that the others have said. Throws if one refuses the
     /// version, or has died of it.
-    func answers(of names: [String]) throws(HoldfastError) -> (silent: [String], hasPassed: Bool) {
-        guard let folder = try home.own.existing("checkers") else { return ([], false) }
-        var (silent, hasPassed) = ([String](), false)
+    func answers(of names: [String], excusingLoadsOf root: String?) throws(HoldfastError)
+        -> (silent: [String], best: ReadersAnswer)
+    {
+        guard let folder = try home.own.existing("checkers") else { return ([], .ended) }
+        var (silent, hasPassed, isLoading) = ([String](), false, false)
         for name in names {
             let isAlive = try lives(name, in: folder)
             let answer = answer(of: name, in: folder)
             if answer?.id != id {
-                if isAlive == true { silent.append(name) }
+                if isAlive == true {
+                    let isExcused = answer?.loading?.contains { $0 == root } == true
+                    if isExcused { isLoading = true } else { silent.append(name) }
+                }
                 guard isAlive == false else { continue }
                 try folder.unlink(name)
                 if answer?.checking != nil { throw Self.death }
@@ -86,7 +122,7 @@ struct Checkers: Sendable {
                 hasPassed = true
             }
         }
-        return (silent, hasPassed)
+        return (silent, hasPassed ? .passed : isLoading ? .loading : .ended)
     }
 
     /// Nil while the reader is writing it.
@@ -114,4 +150,7 @@ extension HoldfastError {
     }
 
     package var isOfReader: Bool { details["reason"] == "reader" }
+
+    /// No reader was there, so nobody has judged the version.
+    package var isLackOfReader: Bool { details["readers"] == "none" }
 }

@@ -103,7 +103,9 @@ package final class FollowedDirectory: Sendable {
         } else if let position = saved?.position {
             // No version is in force, perhaps because the first one was refused.
             state.position = saved?.reference == state.reference ? position : FollowerPosition(revision: 0)
-            state.position?.needingReader = position.needingReader
+        }
+        if state.position?.refusal?.isOfReader == true, try !Checkers(home).areExpected() {
+            state.position?.refusal = nil
         }
         // A pointer that has lost its state stays, because engines use it. The next switch gives it a name again.
         let (pointer, isUnsettled) = (try home.pointer(), try FollowerState.isUnsettled(in: home))
@@ -242,62 +244,57 @@ package final class FollowedDirectory: Sendable {
         }
     }
 
-    /// Lets the readers check a version, and throws if one refuses it.
-    ///
-    /// - Parameter isBinding: if there are readers, it first saves that the version needs one.
-    package func askCheckers(
-        about version: ServedVersion, patience: Duration, isBinding: Bool
-    ) async throws(HoldfastError) -> ReadersAnswer {
-        let (checkers, end) = (Checkers(home), ContinuousClock.now + patience)
-        var silent = try await change { () throws(HoldfastError) -> [String] in
-            let living = try checkers.living(checking: version.root)
-            guard !living.isEmpty else { return [] }
-            var state = self.memory.withLock { $0.state }
-            if isBinding, state.position?.needsReader(version.identity) == false {
-                state.position?.setNeedsReader(version.identity)
-                try self.commit(state, movingPointer: false)
-            }
-            try checkers.ask(about: version)
-            return living
-        }
-        var result: ReadersAnswer = silent.isEmpty ? .nobody : .ended
-        while !silent.isEmpty {
-            guard .now < end, (try? await Task.sleep(for: .milliseconds(20))) != nil else {
-                throw HoldfastError(.preconditionFailed, "A reader's check did not end in time.")
-            }
-            let answers = try await change { [silent] () throws(HoldfastError) in try checkers.answers(of: silent) }
-            (silent, result) = (answers.silent, answers.hasPassed ? .passed : result)
-        }
-        return result
-    }
-
-    /// Asks the readers about a version on trial. Throws if one refuses it, or if it needs a reader and has none.
-    package func askCheckersFirst(about version: ServedVersion, patience: Duration) async throws(HoldfastError)
+    /// Lets the readers check the version in force, and throws if one refuses it.
+    package func askReaders(about version: ServedVersion, patience: Duration) async throws(HoldfastError)
         -> ReadersAnswer
     {
-        let answer: ReadersAnswer
+        try await ask(Checkers.Subject(version.name, version.version, root: version.root), isFirst: false, patience)
+            ?? .ended
+    }
+
+    /// Lets the readers check a prepared version. Throws if one refuses it, or if readers are expected and none is there.
+    package func requireReadersToPass(_ version: ModelVersion, patience: Duration) async throws(HoldfastError) {
+        let answer: ReadersAnswer?
         do throws(HoldfastError) {
-            answer = try await askCheckers(about: version, patience: patience, isBinding: true)
+            let subject = Checkers.Subject(version.name, version.version, root: version.root)
+            answer = try await ask(subject, isFirst: true, patience)
         } catch {
             let isRefusal = error.code == .preconditionFailed && error.details.isEmpty && !Task.isCancelled
             throw isRefusal ? .ofReader(error.message) : error
         }
         if answer == .ended { throw .ofReader("All readers have ended during their checks.") }
-        if answer == .nobody, let position, position.needsReader(version.identity) {
-            throw position.lackOfReader(version.identity)
-        }
-        return answer
+        guard answer == nil else { return }
+        let refusal = position?.refusal.flatMap { $0.identity == "\(version.version) \(version.root)" ? $0 : nil }
+        throw Checkers(home).lack(after: refusal?.reason)
     }
 
-    /// Whether any reader checks versions.
-    package func hasCheckers() async throws(HoldfastError) -> Bool {
-        try await change { [home] () throws(HoldfastError) in try !Checkers(home).living().isEmpty }
-    }
-
-    /// Whether no reader checks versions, and none has died of one.
-    package func isUnchecked() async throws(HoldfastError) -> Bool {
-        try await change { [home] () throws(HoldfastError) in try home.own.existing("checkers")?.names().isEmpty ?? true
+    /// Returns nil if readers are expected, and none is there.
+    ///
+    /// - Parameter isFirst: it also waits for readers that are loading the version.
+    private func ask(
+        _ subject: Checkers.Subject, isFirst: Bool, _ patience: Duration
+    ) async throws(HoldfastError) -> ReadersAnswer? {
+        let (checkers, end) = (Checkers(home), ContinuousClock.now + patience)
+        let asked = try await change { () throws(HoldfastError) -> [String]? in
+            guard try checkers.areExpected() else { return nil }
+            let living = try checkers.living(checking: subject.root)
+            if !living.isEmpty { try checkers.ask(about: subject) }
+            return living
         }
+        guard var silent = asked else { return .nobody }
+        if silent.isEmpty { return nil }
+        var result = ReadersAnswer.ended
+        while !silent.isEmpty {
+            guard .now < end, (try? await Task.sleep(for: .milliseconds(20))) != nil else {
+                throw HoldfastError(.preconditionFailed, "A reader's check did not end in time.")
+            }
+            let answers = try await change { [silent] () throws(HoldfastError) in
+                try checkers.answers(of: silent, excusingLoadsOf: isFirst ? nil : subject.root)
+            }
+            silent = answers.silent
+            if result != .passed, answers.best != .ended { result = answers.best }
+        }
+        return result
     }
 
     /// The reason for a guest to leave, if another follower waits for the directory.

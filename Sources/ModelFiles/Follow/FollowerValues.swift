@@ -1,5 +1,3 @@
-package import HoldfastBase
-
 /// How a follower arranges its directory, so that an engine finds the version in force.
 public enum FollowerLayout: String, CaseIterable, Sendable {
     /// The link `DIR/current` names the version in force.
@@ -48,9 +46,8 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
     /// The rollout that has brought the version in force, until the alias names that version.
     package var rollout: UInt64?
     package var refusal: Refusal?
-    /// The versions that a reader must pass, oldest first. A version is added when readers are there to check it.
-    /// It is removed when it is accepted outside a rollout.
-    package var needingReader: [String]?
+    /// The earlier versions that have served well here, oldest first. The way back to them needs no reader.
+    package var proven: [String]?
 
     /// The last version that has failed its trial or its check.
     package struct Refusal: Codable, Sendable, Equatable {
@@ -71,21 +68,14 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
         self.accepted = accepted
     }
 
-    package func needsReader(_ identity: String) -> Bool { needingReader?.contains(identity) == true }
+    package func isProven(_ identity: String) -> Bool { proven?.contains(identity) == true }
 
-    /// Keeps only the last 100 versions, so the state can still be saved on a full disk.
-    package mutating func setNeedsReader(_ identity: String, _ isNeeded: Bool = true) {
-        guard needsReader(identity) != isNeeded else { return }
-        let list = (needingReader ?? []).filter { $0 != identity } + (isNeeded ? [identity] : [])
-        needingReader = list.isEmpty ? nil : Array(list.suffix(100))
-    }
+    /// Whether the readers of the directory, if it has any, must pass this version before it comes into force.
+    package func needsReader(_ identity: String) -> Bool { identity != accepted && !isProven(identity) }
 
-    /// The error for a version that needs a reader and has none.
-    package func lackOfReader(_ identity: String) -> HoldfastError {
-        let lack = "No reader is there to check it again. Start one, or use a new directory."
-        guard let refusal, refusal.identity == identity else {
-            return .ofReader("Readers have checked this version before, and it did not stay in force. " + lack)
-        }
-        return .ofReader(refusal.reason.hasSuffix(lack) ? refusal.reason : "\(refusal.reason) \(lack)")
+    /// Keeps the last 16 versions, because an alias can be rolled back so often.
+    package mutating func setProven(_ identity: String, _ isProven: Bool) {
+        let list = (proven ?? []).filter { $0 != identity } + (isProven ? [identity] : [])
+        proven = list.isEmpty ? nil : Array(list.suffix(16))
     }
 }

@@ -359,6 +359,17 @@ def test_a_restarted_follower_remembers_that_workers_checked_the_version(world, 
     fleet.settle("1")
 
 
+def test_one_failed_check_after_a_pass_undoes_the_rollout(world):
+    """The new version fails every second check."""
+    site = world.site()
+    release(site, "1")
+    site.publish(f"{MODEL}@2")
+    check = "test $HOLDFAST_MODEL_VERSION = 1 || rmdir turn 2>/dev/null || ! mkdir turn"
+    Follower(site, PROD, None, "--check", check, "--check-every", 0.1).serves("1")
+    python(site, SETTLE + "\n        settle()").end()
+    site("model", "rollout", "start", MODEL, "prod", "2", "--soak", "1h", status=1, says="passed, and then failed")
+
+
 def test_a_follower_of_another_spelling_counts(world):
     fleet = Fleet(world.site(), 1)
     other = Follower(fleet.site, "Team/Model@prod", None, "--name", "other",

@@ -40,6 +40,8 @@ struct FollowerBench {
     var fetch: (fetch: FollowerPlan.Fetch, end: Int, isCancelled: Bool)?
     var engine: String?
     var readers = ReadersAnswer.nobody
+    /// The versions that the readers refuse.
+    var refused: Set<Int> = []
     var (commands, announced, switches) = ([Int](), [Int](), [Int]())
     var (hasEnded, stopsAfterSwitch, isUnchecked) = (false, false, false)
 
@@ -107,7 +109,7 @@ struct FollowerBench {
             case .begin(let new):
                 #expect(job == nil, "two jobs run")
                 job = (new, tick, false)
-                guard case .accept(let version, _, _) = new, settings.hasCommand, let number = Int(version.version)
+                guard case .accept(let version, _) = new, settings.hasCommand, let number = Int(version.version)
                 else {
                     break
                 }
@@ -157,13 +159,17 @@ struct FollowerBench {
             #expect(files.contains(version.root), "a version without files comes into force")
             fails = isCancelled || since.map { rolledBackAt > $0 || deleted.contains(number) } == true
             guard !fails else { break }
+            if position.needsReader(version.identity), readers == .ended || refused.contains(number) {
+                let details = ["reason": "reader", "readers": readers == .ended ? "none" : "some"]
+                return plan.jobEnded(HoldfastError(.preconditionFailed, "No pass.", details: details), disk, now: now)
+            }
             switches.append(number)
             if isUnchecked, !position.isCommandOwed { position.accepted = version.identity }
             if stopsAfterSwitch { plan.stop() }
             let new = ServedVersion(
                 name: "m", version: version.version, root: version.root, path: "", sinceMilliseconds: 0)
             disk = FollowerPlan.Disk(current: new, previous: disk.current ?? disk.previous, position: position)
-        case .accept(let version, _, _):
+        case .accept(let version, _):
             fails = isCancelled || (settings.hasCommand && failing.union(hanging).contains(Int(version.version) ?? 0))
             if !fails, settings.hasCommand { engine = version.version }
         case .pointBack: (disk.current, disk.previous) = (disk.previous, nil)

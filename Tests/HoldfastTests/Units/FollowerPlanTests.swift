@@ -52,8 +52,6 @@ private typealias Bench = FollowerBench
         bench.run(20)
         #expect(bench.plan.status.verdict == .healthy)
         bench.sick = [2]
-        bench.run(100)
-        #expect(bench.current == 2, "two failures do not count")
         bench.run(60)
         #expect(bench.current == 1 && bench.engine == "1" && bench.plan.status.verdict == .failed)
         bench.restart()
@@ -63,6 +61,21 @@ private typealias Bench = FollowerBench
         bench.roll(9, to: 2, admits: true)
         bench.run(20)
         #expect(bench.plan.status.verdict == .healthy)
+    }
+
+    @Test func `in a rollout, failures before the first pass are forgiven, and a single one after it is not`() {
+        var bench = Bench.serving()
+        bench.sick = [2]
+        bench.roll(7, to: 2, admits: true)
+        bench.run(70)
+        bench.sick = []
+        bench.run(50)
+        #expect(bench.plan.status.verdict == .healthy)
+        bench.sick = [2]
+        bench.run(50)
+        bench.sick = []
+        bench.run(200)
+        #expect(bench.engine == "1" && bench.plan.status.verdict == .failed)
     }
 
     @Test func `a version that never passes its check fails after the grace`() {
@@ -171,17 +184,35 @@ private typealias Bench = FollowerBench
         #expect(bench.plan.wentBack && bench.plan.trusted == (isTarget ? Bench.version(number).identity : nil))
     }
 
-    @Test(arguments: [true, false])
-    func `a rollback does not wait for the readers' check of its own target`(isRolledOut: Bool) {
+    @Test func `a rollback skips the readers only for a version that has served well`() {
         var bench = Bench.serving()
-        bench.hanging = [2]
-        if isRolledOut { bench.roll(7, to: 2, admits: true) } else { bench.move(to: 2) }
+        (bench.readers, bench.refused) = (.passed, [2])
+        for number in [2, 3] {
+            bench.move(to: number)
+            bench.run(20)
+        }
+        bench.restart()
+        bench.move(to: 2, isRollback: true)
+        bench.run(200)
+        #expect(bench.switches == [1, 3] && bench.plan.status.error != nil)
+        bench.readers = .ended
+        bench.move(to: 1, isRollback: true)
         bench.run(20)
-        if !isRolledOut { bench.move(to: 3) }
-        bench.hanging = []
-        bench.plan.pursue(FollowerPlan.Goal(revision: 9, named: Bench.version(2), isRestored: true), now: bench.now)
-        bench.run(5)
-        #expect(bench.announced == [1, 2] && bench.switches == [1, 2] && bench.commands == [1, 2, 2])
+        #expect(bench.switches == [1, 3, 1] && bench.plan.status.error == nil)
+    }
+
+    @Test func `a rollout waits for a reader, and for one that is loading`() {
+        var bench = Bench.serving()
+        bench.readers = .ended
+        bench.roll(7, to: 2, admits: true)
+        bench.run(600)
+        #expect(bench.switches == [1] && bench.plan.status.verdict == .loading)
+        bench.readers = .loading
+        bench.run(600)
+        #expect(bench.switches == [1, 2] && bench.plan.status.verdict == .loading)
+        bench.readers = .passed
+        bench.run(60)
+        #expect(bench.plan.status.verdict == .healthy)
     }
 
     @Test(arguments: [ReadersAnswer.nobody, .passed])
@@ -194,7 +225,6 @@ private typealias Bench = FollowerBench
         bench.readers = .ended
         bench.run(50)
         #expect(passedAt != nil && bench.plan.status.checkedAt == passedAt)
-        bench.readers = .nobody
         bench.run(200)
         #expect(bench.plan.status.verdict == .failed && bench.engine == "1")
     }
