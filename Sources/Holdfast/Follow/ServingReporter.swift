@@ -18,13 +18,25 @@ struct ServingReporter {
         var buffer = [CChar](repeating: 0, count: 256)
         gethostname(&buffer, 255)
         let host = String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-        // Containers that share a host's name differ in `name`.
-        let id = SHA256.digest(of: Array([host, options.name ?? "", path].joined(separator: "\0").utf8))
+        let parts = [host, options.name ?? "", path, Self.identity(ofFolder: path)]
+        let id = SHA256.digest(of: Array(parts.joined(separator: "\0").utf8))
         // Every reader of JSON keeps 52 bits exact.
         place = (options.group.map { SHA256.digest(of: Array($0.utf8)) } ?? id).word0 >> 12
         blank = FollowerReport(
             id: String(id.hex.prefix(32)), name: options.name ?? host, directory: path, model: model, alias: alias,
             isLeaving: options.endsWhenReady, place: place, group: options.group)
+    }
+
+    /// What no two running followers of a model share, even on clones of a machine: the kernel draws an ID at each boot,
+    /// and within one kernel, a folder has one follower. If the system does not say these, each start is a new follower.
+    private static func identity(ofFolder path: String) -> String {
+        var (folder, boot) = (stat(), [UInt8](repeating: 0, count: 36))
+        let file = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC)
+        defer { if file >= 0 { close(file) } }
+        guard file >= 0, read(file, &boot, 36) == 36, stat(path, &folder) == 0 else {
+            return String(UInt64.random(in: 0...UInt64.max))
+        }
+        return "\(String(decoding: boot, as: UTF8.self)) \(folder.st_dev) \(folder.st_ino)"
     }
 
     /// Runs until it is cancelled.
@@ -45,6 +57,7 @@ struct ServingReporter {
         let (store, status) = await (switcher.store, switcher.status)
         func age(_ time: FollowerPlan.Time) -> UInt64 { (.now - switcher.began - time).nanoseconds / 1_000_000 }
         var report = blank
+        report.uptimeSeconds = UInt32(clamping: age(.zero) / 1_000)
         report.servedVersion = status.current?.version
         report.servedRoot = status.isSettled ? status.current?.root : nil
         report.sinceMilliseconds = status.current?.sinceMilliseconds

@@ -23,6 +23,8 @@ final class MemberState: Sendable {
         var claims = Claims()
         /// For each member that a consensus link leads to, the address that the process there states.
         var reached: [NodeID: String] = [:]
+        /// When the link to a member last ended.
+        var lostAt: [NodeID: NIODeadline] = [:]
         /// This node is at an address that the log does not have yet: see `Relocation`.
         var isMoving = false
         var leadership = Leadership(role: .follower, leader: noNode, term: 0)

@@ -187,7 +187,10 @@ final class Peers: @unchecked Sendable {
     /// Notes which process a link leads to; nil for none.
     fileprivate func reached(_ node: NodeID, _ peer: PeerIdentity?) {
         if peer != nil { witnesses.expect(node) }
-        introduction.rules.state.update { $0.reached[node] = peer?.endpoint }
+        introduction.rules.state.update {
+            if peer == nil, $0.reached[node] != nil { $0.lostAt[node] = .now() }
+            $0.reached[node] = peer?.endpoint
+        }
     }
 
     /// The members that this node has reached, and that have not dialled it.

@@ -26,6 +26,8 @@ struct FollowerCensus: Sendable {
     /// Also of followers that have left. Sorted by model, alias, name and directory.
     var sightings: [Sighting]
     var gaps: [ServingStatus.Gap]
+    /// A node has just failed or started, so its followers may not have reported again yet.
+    var awaitsReports: Bool
 
     /// Asks about one model, or about all.
     init(of model: String?, _ ask: @escaping Ask) async throws(HoldfastError) {
@@ -46,8 +48,33 @@ struct FollowerCensus: Sendable {
         func order(_ report: FollowerReport) -> (String, String, String, String) {
             (report.model, report.alias, report.name, report.directory)
         }
-        sightings = found.sorted { order($0.report) < order($1.report) }
+        sightings = Self.withoutPredecessors(found).sorted { order($0.report) < order($1.report) }
         gaps = words.compactMap(\.gap)
+        awaitsReports = words.contains { word in
+            guard word.answer.failure != nil, let node = word.node else { return word.answer.hasRestarted }
+            return words.first { $0.isOfOtherSite == word.isOfOtherSite }?.answer.longGone?.contains(node) != true
+        }
+    }
+
+    /// A reboot gives a follower a new ID. So a follower that has stopped reporting gives way to one with the same name
+    /// and directory that has started since. Each takes the place of one at most, because the others may be clones.
+    static func withoutPredecessors(_ all: [Sighting]) -> [Sighting] {
+        let overdue = UInt64(FollowerReport.returnTime.nanoseconds / 1_000_000)
+        let kinds = Dictionary(grouping: all) { seen in
+            [seen.heard.owner, seen.report.model, seen.report.alias, seen.report.name, seen.report.directory]
+        }
+        return kinds.values.flatMap { twins -> [Sighting] in
+            // How long ago each has started. The earliest start is last.
+            var starts = twins.compactMap { seen in
+                seen.report.uptimeSeconds.map { seen.heard.ageMilliseconds + UInt64($0) * 1_000 }
+            }.sorted()
+            return twins.sorted { $0.heard.ageMilliseconds > $1.heard.ageMilliseconds }.filter { seen in
+                let age = seen.heard.ageMilliseconds
+                guard age >= overdue, !seen.report.isLeaving else { return true }
+                while let start = starts.popLast() { if start < age { return false } }
+                return true
+            }
+        }
     }
 
     /// The followers of an alias that have not left.

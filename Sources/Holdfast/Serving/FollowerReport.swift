@@ -11,7 +11,7 @@ struct FollowerReport: Codable, Sendable, Equatable {
     /// A follower is silent when two reports are missing.
     static let silence = pause + returnTime
 
-    /// The same for one machine and directory, also after a restart.
+    /// The same for one directory until its machine boots again, and different for each copy of the machine.
     var id: String
     var name: String
     var directory: String
@@ -39,6 +39,8 @@ struct FollowerReport: Codable, Sendable, Equatable {
     var checkMilliseconds: UInt64?
     /// The model that `model` means, if that is another spelling of its name.
     var home: String?
+    /// How long the follower has run.
+    var uptimeSeconds: UInt32?
 
     /// What sentences call the follower.
     var label: String { "\(name) (\(directory))" }
@@ -63,14 +65,15 @@ struct FollowerReport: Codable, Sendable, Equatable {
         func isPlain(_ byte: UInt8) -> Bool { byte > 0x22 && byte < 0x7F && byte != 0x5C && byte != 0x2F }
         let lastTime: UInt64 = 1 << 47
         return FollowerReport(
-            id: word(id), name: cut(name, 128), directory: cut(directory, 256), model: model, alias: alias,
+            id: String(word(id).prefix(32)), name: cut(name, 128), directory: cut(directory, 256), model: model,
+            alias: alias,
             servedVersion: servedVersion.map(word), servedRoot: servedRoot.map(word),
             sinceMilliseconds: sinceMilliseconds.map { min($0, lastTime) }, preparedRoot: preparedRoot.map(word),
             error: error.map { cut($0, 400) }, isLeaving: isLeaving, sentMilliseconds: min(sentMilliseconds, lastTime),
             place: place, group: group.map(word), fetching: fetching.map(word),
             behindMilliseconds: behindMilliseconds.map { min($0, lastTime) }, rollout: rollout,
             verdict: verdict.flatMap(Fleet.Verdict.init)?.rawValue,
-            checkMilliseconds: checkMilliseconds.map { min($0, lastTime) }, home: home)
+            checkMilliseconds: checkMilliseconds.map { min($0, lastTime) }, home: home, uptimeSeconds: uptimeSeconds)
     }
 }
 

@@ -82,8 +82,13 @@ enum ServingRequests {
         return FollowersAnswer(
             site: now.lineage ?? .zero, node: parts.identity.node, members: now.members.everyone,
             otherSite: now.site.peer?.site, heard: heard,
-            // A node that has begun with an empty log had no followers before.
-            hasRestarted: now.startIndex > 0 && time - started < FollowerReport.returnTime)
+            // A node that has begun with an empty log had no followers before. A local store starts with each command.
+            hasRestarted: now.startIndex > 0 && time - started < FollowerReport.returnTime
+                && NodeIdentity.Member.isEndpoint(parts.endpoint),
+            longGone: now.members.everyone.filter {
+                $0 != parts.identity.node && now.reached[$0] == nil
+                    && time - (now.lostAt[$0] ?? started) >= FollowerReport.returnTime
+            })
     }
 }
 
@@ -102,6 +107,8 @@ struct FollowersAnswer: Codable, Sendable {
     var heard: [HeardReport] = []
     /// Some of the node's followers may not have reported since its start.
     var hasRestarted = false
+    /// The members that have been out of reach for so long that their followers have turned to other nodes.
+    var longGone: [UInt64]?
     /// The code of the error, if the node could not be asked.
     var failure: String?
 }

@@ -4,7 +4,8 @@ internal import Holdfast
 /// Which older versions a push or a commit deletes afterwards.
 struct KeepOptions: ParsableArguments {
     @Option(
-        help: ArgumentHelp("Then delete all but the newest N versions. Versions with an alias stay.", valueName: "n"))
+        help: ArgumentHelp(
+            "Then delete all but the newest N versions. Those with an alias or a follower stay.", valueName: "n"))
     var keep: Int?
     @Flag(help: "With --keep: free their bytes at once. Nobody can undelete them.")
     var now = false

@@ -4,6 +4,7 @@ import itertools
 import os
 import pathlib
 import shlex
+import shutil
 import signal
 import subprocess
 
@@ -55,7 +56,7 @@ def test_a_slow_follower_gets_versions_while_a_trainer_frees_them(world):
 
     def is_held():
         step()
-        return len(versions()) == 3
+        return len(versions()) == 4  # It also serves version 1.
 
     step()
     follower = Follower(site, MODEL, LD_PRELOAD=compiled(INTERPOSER, world.work), HOLDFAST_INTERPOSER=world.work)
@@ -65,13 +66,64 @@ def test_a_slow_follower_gets_versions_while_a_trainer_frees_them(world):
     step()
     fetching("2")
     until("a version was held", is_held, PATIENCE)
-    held = min(versions(), key=int)
+    held = sorted(versions(), key=int)[1]
     expect(all(is_held() for _ in range(3)) and held in versions(), f"version {held} has gone: {versions()}")
     site("model", "delete", f"{MODEL}@{held}", "--now")
     newest = max(versions(), key=int)
     rules.write_text("")
     follower.serves(newest)
     expect(held not in [each.get("version") for each in follower.events if each["event"] == "switched"], follower.text)
+
+
+def test_keep_spares_what_a_follower_serves_also_when_its_node_has_forgotten_it(world):
+    """One follower is pinned. The cluster restarts just before the second push."""
+    site = world.site()
+    site.publish(f"{MODEL}@release-1.0")
+    follower = Follower(site, f"{MODEL}@release-1.0")
+    follower.serves("release-1.0")
+    eventually("it had reported", lambda: site.json("model", "serving")["followers"])
+
+    def push(version):
+        site("model", "push", f"{MODEL}@{version}", __file__, "--keep", 1, "--now")
+        return sorted(each["version"] for each in site.json("model", "list", MODEL)["models"])
+
+    same(push("release-2.0"), ["release-1.0", "release-2.0"], "the versions are")
+    site.nodes[0].kill()
+    site.start(site.nodes[0])
+    same(push("release-3.0"), ["release-1.0", "release-3.0"], "after the restart, the versions are")
+    follower.stop()
+    same(push("release-4.0"), ["release-4.0"], "without the follower, the versions are")
+
+
+def test_clones_of_a_machine_are_followers_of_their_own(world):
+    """Three copies of a directory run under one host name and path. All are killed and started again."""
+    needs_namespaces()
+    site, path = world.site(), world.path("followed")
+    release(site, "1")
+    site.publish(f"{MODEL}@2")
+    site("model", "follow", PROD, path, "--once")
+    copies = [shutil.copytree(path, world.path("clone"), symlinks=True) for _ in range(3)]
+
+    def start(copy):
+        script = 'mount --bind "$1" "$2" && exec "$3" model follow "$4" "$2"'
+        return world.spawn(["unshare", "--mount", "sh", "-c", script, "sh", copy, path, world.program, PROD],
+                           env=environment_of(site), stdout=subprocess.DEVNULL)
+
+    def served():
+        return sorted(each["version"] for each in site.json("model", "serving")["followers"] if "root" in each)
+
+    clones = [start(copy) for copy in copies]
+    eventually("all three had reported", lambda: served() == ["1", "1", "1"])
+    site("model", "rollout", "start", MODEL, "prod", "2", "--at-once", 1, "--soak", "1h", "--no-wait")
+    eventually("one had switched", lambda: served() == ["1", "1", "2"])
+    same(site.json("model", "rollout", "status", MODEL, "prod")["admitted"], 1, "the first wave has")
+    for clone in clones:
+        clone.kill()
+        clone.wait()
+    site("model", "alias", "set", MODEL, "prod", "2")
+    for copy in copies:
+        start(copy)
+    eventually("each counted once", lambda: served() == ["2", "2", "2"])
 
 
 @pytest.mark.parametrize("wrapper", [
@@ -271,7 +323,7 @@ def test_a_check_has_a_say_in_the_first_version_and_holds_up_no_rollback(world):
 
 
 @pytest.mark.parametrize("case", ["to a newer version", "in a rollout", "while it is frozen", "and a move after it"])
-def test_only_the_target_of_a_rollback_skips_the_checks(world, case):
+def test_a_rollback_to_a_version_that_never_served_here_is_checked(world, case):
     """The check passes a version unless a file names it."""
     site, work = world.site(), world.work
     for version in "123":
@@ -301,10 +353,8 @@ def test_only_the_target_of_a_rollback_skips_the_checks(world, case):
         (work / "bad-2").touch()
         move(site, "2")
     follower.process.send_signal(signal.SIGCONT)
-    if case == "and a move after it":
-        follower.wait("failed", version="2", says="returned False")
-    else:
-        follower.serves(target)
+    follower.wait("failed", version="2" if case == "and a move after it" else target, says="returned False")
+    expect(target not in [event["version"] for event in follower.events if event["event"] == "switched"], follower.text)
     expect(target not in text_of(work / "seen"), "the reader got a version that its check refuses")
 
 

@@ -125,12 +125,13 @@ extension Store {
 
     /// Deletes the versions that were published before `newest`, as `deleteModel` does, so that `count` versions are left
     /// up to and including it. Versions that an alias or `latest` names stay as well, and so do those that the next rollback
-    /// of an alias returns to, and for up to six hours those that followers are fetching.
+    /// of an alias returns to, those that followers serve, and for up to six hours those that they are fetching. If a node has
+    /// just failed or started, the call waits up to 15 seconds for the followers' reports.
     /// The newest versions by time and by number also stay, because an import can bring older ones back. The tags and other
     /// branches of Hub clients neither count nor go, and neither do the fetched commits of a pushed model.
     ///
     /// - Parameter now: frees the bytes of these versions at once: nobody can undelete them, and pulls of them may fail.
-    ///   Versions that were deleted before keep their day.
+    ///   Versions that were deleted before keep their day. So do all while the other site cannot say what it serves.
     /// - Returns: nil if there was nothing to delete.
     @discardableResult
     public func deleteVersions(
@@ -138,16 +139,13 @@ extension Store {
     ) async throws(HoldfastError) -> ModelDeletion? {
         guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
         guard try await !versions(before: newest, beyond: count).isEmpty else { return nil }
-        let held = await fetchedVersions(of: newest.name)
+        let used = try await VersionsInUse(of: newest.name, in: self)
         // That answer may take seconds, in which a rollback may have come to need one of them.
-        let old = try await versions(before: newest, beyond: count).filter {
-            !held.contains($0.version)
-                || $0.publishedMilliseconds + Self.holdMilliseconds <= newest.publishedMilliseconds
-        }
-        return old.isEmpty ? nil : try await delete(old, of: newest.name, now: now, force: false)
+        let old = try await versions(before: newest, beyond: count).filter { !used.spares($0, beside: newest) }
+        return old.isEmpty ? nil : try await delete(old, of: newest.name, now: now && !used.isPartial, force: false)
     }
 
-    /// The versions that `deleteVersions` takes, unless followers fetch them.
+    /// The versions that `deleteVersions` takes, unless followers use them.
     private func versions(before newest: ModelVersion, beyond count: Int) async throws(HoldfastError) -> [ModelVersion]
     {
         let all = try await models(named: newest.name).filter {
@@ -165,19 +163,6 @@ extension Store {
         let spared = Set(kept.map(\.version))
         return earlier.dropLast(count).filter {
             $0.aliases.isEmpty && $0.isRollbackTarget != true && $0.version != latest && !spared.contains($0.version)
-        }
-    }
-
-    /// A follower holds the version that it fetches for so long after its publication: six hours.
-    private static let holdMilliseconds: UInt64 = 6 * 3_600_000
-
-    /// The versions that followers fetch now. Without an answer, those followers only have to begin again.
-    private func fetchedVersions(of name: String) async -> Set<String> {
-        do throws(HoldfastError) {
-            return Set(try await census(of: name).sightings.filter { !$0.isSilent }.compactMap(\.report.fetching))
-        } catch {
-            router.logger.info("No node says what the followers fetch.", metadata: ["reason": "\(error)"])
-            return []
         }
     }
 
