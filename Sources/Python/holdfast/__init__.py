@@ -1,6 +1,6 @@
 """Holdfast, a replicated store for AI models and for keys.
 
-    store = holdfast.connect()                  # the login; or holdfast.open("./store") with no server
+    store = holdfast.connect()                  # the login; or holdfast.open("~/store") with no server
     store.push("team/llama", "./weights")
     store.set_alias("team/llama", "prod", "1")
     for model in store.follow("team/llama@prod", "./models"):
