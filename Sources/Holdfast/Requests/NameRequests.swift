@@ -7,9 +7,14 @@ enum NameRequests {
         var names: [NamedVersion]
     }
 
+    struct HomeQuestion: Codable, Sendable {
+        var name: String
+        var withOrganisation: Bool?
+    }
+
     /// The models that a name means. A caller that may not pull the name learns nothing of hidden models.
     static let home = Request(
-        "model.home", ModelQuestion.self, answers: ModelHome.self, for: .somewhere(.pull), isOfPrimary: true)
+        "model.home", HomeQuestion.self, answers: ModelHome.self, for: .somewhere(.pull), isOfPrimary: true)
     /// One page of the names of versions.
     static let named = Request(
         "model.named", NamePage.self, answers: Page.self, for: .somewhere(.pull), isOfPrimary: true)
@@ -18,7 +23,14 @@ enum NameRequests {
         [
             .read(home) { (asked, view, call) throws(HoldfastError) in
                 try NameRules.check(asked.name)
-                return view.isShared ? nil : try view.home(of: asked.name, for: call)
+                if view.isShared { return nil }
+                var home = try view.home(of: asked.name, for: call)
+                if asked.withOrganisation == true, !home.isHidden {
+                    home.organisationWasPushed = try RequestService.rows { () throws(RowError) in
+                        try ModelReader.organisationWasPushed(of: asked.name, at: view.point, rows: view.rows)
+                    }
+                }
+                return home
             },
             .read(named) { (asked, view, call) throws(HoldfastError) in
                 guard (1...NamedVersion.pageMax).contains(asked.limit) else {

@@ -26,6 +26,8 @@ public struct ModelHome: Codable, Sendable, Hashable {
     package var leap: Revision?
     /// True if the cluster may have lost versions, but has yet to make that jump. Its next command makes it.
     package var isLeapDue: Bool?
+    /// Whether somebody has ever pushed a model of the name's organisation. Nil unless the caller has asked for that.
+    package var organisationWasPushed: Bool?
 
     /// - Parameters:
     ///   - mayShare: whether this name may mean this other model.

@@ -47,6 +47,20 @@ extension ModelReader {
         return found
     }
 
+    /// Whether somebody has ever pushed a model of this one's organisation, in any letter case. It looks at each
+    /// fetched model of that organisation.
+    package static func organisationWasPushed<Rows: RowReader & ~Copyable>(
+        of name: String, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> Bool {
+        guard let slash = name.firstIndex(of: "/") else { return false }
+        let start = name[...slash].lowercased()
+        var walk = CaselessWalk(from: Array(start.utf8))
+        while let next = try walk.next(at: point, rows: rows), next.lowercased().hasPrefix(start) {
+            if try spelling(next, at: point, rows: rows).wasPushed { return true }
+        }
+        return false
+    }
+
     /// What one model holds. It reads no further than the first pushed version, and passes over fetched files.
     package static func spelling<Rows: RowReader & ~Copyable>(
         _ name: String, at point: ReadPoint, rows: borrowing Rows

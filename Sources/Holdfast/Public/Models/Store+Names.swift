@@ -21,7 +21,8 @@ extension Store {
         -> ModelHome
     {
         do throws(HoldfastError) {
-            return try await router.call(NameRequests.home, ModelQuestion(name: name), consistency, deadline: deadline)
+            return try await router.call(
+                NameRequests.home, NameRequests.HomeQuestion(name: name), consistency, deadline: deadline)
         } catch  where error.code != .incompatible {
             throw error
         } catch {
@@ -36,6 +37,24 @@ extension Store {
                 mayShare: { _ in true }, wasPushed: { _ in false })
             home.revision = all.map(\.revision).max() ?? 0
             return home
+        }
+    }
+
+    /// Whether somebody has ever pushed a model of this one's organisation; nil if the caller may not pull the name.
+    package func organisationWasPushed(of name: String) async throws(HoldfastError) -> Bool? {
+        let home: ModelHome
+        do throws(HoldfastError) {
+            let asked = NameRequests.HomeQuestion(name: name, withOrganisation: true)
+            home = try await router.call(NameRequests.home, asked, .linearizable, deadline: deadline)
+        } catch  where error.code == .permissionDenied {
+            return nil
+        }
+        if home.isHidden { return nil }
+        if let answer = home.organisationWasPushed { return answer }
+        // A node of release 0.3.0 does not say it.
+        let start = name.prefix { $0 != "/" }.lowercased() + "/"
+        return try await models(includingDeleted: true).contains {
+            $0.name.lowercased().hasPrefix(start) && !$0.isFetched
         }
     }
 
