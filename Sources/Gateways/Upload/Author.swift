@@ -65,6 +65,15 @@ struct Author: Sendable {
                 + "such as \(own)\(own.lowercased() == name.lowercased() ? "-tuned" : "").")
     }
 
+    /// Throws for a new model without an organisation. At the Hub that name is the user's own, and here it would be shared.
+    func requireOrganisationIfNew(in catalog: Catalog) async throws {
+        guard !name.contains("/"), try await !catalog.hasVersions(name, as: store) else { return }
+        throw Refusal(
+            .badRequest,
+            "A new model needs an organisation, because all users would share the name \(name). Upload to "
+                + "ORG/\(name), with the name of your team or your own for ORG.")
+    }
+
     /// Asks the cluster for rights before the work begins. The cluster checks them again at each step.
     func require(_ verbs: String...) async throws {
         for verb in verbs {

@@ -18,6 +18,7 @@ extension HubUploads {
         let hasVersions = try await visit.inTime {
             try await author.require("push", "pull")
             try await author.requireNotFetched()
+            try await author.requireOrganisationIfNew(in: catalog)
             return try await !catalog.versions(of: author.name, as: author.store).isEmpty
         }
         let url = Self.url(of: author.name, visit)
@@ -224,7 +225,7 @@ extension HubUploads {
         return WebResponse(.ok)
     }
 
-    /// Deletes the version, unless that would change a branch or `latest`. It can be undeleted for a day.
+    /// Deletes the version that `createTag` has made, unless that would change a branch or `latest`. It can be undeleted for a day.
     func deleteTag(_ tag: String, of asked: String, _ visit: Visit) async throws -> WebResponse {
         let author = try await Author(of: visit, to: asked, in: self)
         let (name, versions) = (author.name, try await versions(of: author, visit))
@@ -234,6 +235,13 @@ extension HubUploads {
         }
         try await author.require("delete")
         try await author.requireNotFetched(head: version)
+        // Deleting a tag at the Hub never deletes a commit.
+        guard version.resolvable.tag != nil else {
+            throw Refusal(
+                .conflict,
+                "\(tag) is no tag that a Hub client has made, but a version with its own files. To delete that version, "
+                    + "use: holdfast model delete \(version.reference)")
+        }
         // Only a name that leaves room for an ending can be used again.
         guard Names.isWord(tag + Resolver.versionInfix + "\(max(author.home?.leap ?? 0, 999))") else {
             throw Refusal(

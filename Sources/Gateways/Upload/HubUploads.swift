@@ -112,6 +112,7 @@ struct HubUploads: Sendable {
             }
             let head = try await branch.head()
             try await author.requireNotFetched(head: head.version)
+            if head.version == nil { try await author.requireOrganisationIfNew(in: catalog) }
             if head.version == nil, !branch.isMain,
                 try await !newBranches(of: author.name, in: catalog, for: visit, as: author.store).contains(
                     branch.name),

@@ -451,18 +451,6 @@ def test_the_deletion_of_a_tag_does_not_take_latest_back(world):
     means(site, door, b"new", "after the refusals")
 
 
-def test_two_deletions_of_tags_at_once_do_not_take_latest_back(world):
-    """Either version has the files of latest."""
-    site = world.site()
-    door = node_door(site)
-    for word, content in (("v1", b"old"), ("v2-rc", b"new"), ("v3", b"new")):
-        site.publish(f"org/m@{word}", content={"f": content})
-    with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        answers = pool.map(lambda tag: door.request("DELETE", f"{API}/tag/{tag}", status=None), ("v2-rc", "v3"))
-        same([each.status for each in answers], [200, 409], "the answers are")
-    means(site, door, b"new", "after the deletions")
-
-
 def test_a_commit_does_not_make_a_deleted_branch_again(world):
     """It is deleted while the commit's body arrives. The new branch would lack all other files."""
     site = world.site()

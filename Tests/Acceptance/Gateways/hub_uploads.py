@@ -70,11 +70,11 @@ def test_real_clients_upload_what_the_command_line_pushes(world):
     trail = site("audit", "--by", "ci", "--json").output.decode()
     expect(all(f"team/m{number}@1" in trail for number in range(4)), f"the audit trail lacks uploads: {trail}")
 
-    # The second call changes nothing. The name has no organisation, and the branch is new.
+    # The second call changes nothing. The branch is new.
     for _ in range(2):
-        gateway.acting(site.token).run("hub2/hf", "upload", "plain", source, "--revision", "dev")
-    same([(name, row["aliases"]) for name, row in site.versions().items() if name.startswith("plain")],
-         [("plain@1", ["dev"])], "the versions after two uploads")
+        gateway.acting(site.token).run("hub2/hf", "upload", "new/m", source, "--revision", "dev")
+    same([(name, row["aliases"]) for name, row in site.versions().items() if name.startswith("new/")],
+         [("new/m@1", ["dev"])], "the versions after two uploads")
 
 
 def test_commits_at_once_keep_each_others_files(world):

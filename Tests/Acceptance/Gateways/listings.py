@@ -31,7 +31,9 @@ def test_pages_give_the_same_as_sorting_everything(world):
     numbers, others = (270, 270) if in_full("more than 256 versions and models") else (22, 3)
     models = MODELS + [f"many/{number}" for number in range(others)]
     with ThreadPoolExecutor(4) as threads:
-        list(threads.map(lambda name: commit(door, name, inline("f", b"1")), models))
+        list(threads.map(lambda name: commit(door, name, inline("f", b"1")), [name for name in models if "/" in name]))
+        list(threads.map(lambda name: site("model", "copy", "n/m@1", f"{name}@1"),
+                         [name for name in models if "/" not in name]))
     for number in range(2, numbers):
         commit(door, "m", inline("f", b"%d" % number))
     for word in WORDS:
