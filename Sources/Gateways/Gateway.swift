@@ -4,34 +4,37 @@ public import Logging
 /// Lets programs that know the Hugging Face Hub, S3 or an OCI registry use the models of a store.
 ///
 /// ```swift
-/// let options = Gateway.Options(directory: "/var/cache/gateway", readsWithoutToken: true)
+/// let options = Gateway.Options(directory: "/var/cache/gateway")
 /// let gateway = Gateway(store: store, options: options, logger: logger)
 /// let server = try await WebServer.listen(on: "127.0.0.1:7080", logger: logger) { await gateway.answer($0) }
 /// ```
 ///
-/// A request with a Holdfast token has that token's rights. Credentials for other services are ignored. One gateway
+/// A request needs a Holdfast token, and has that token's rights. Credentials for other services are ignored. One gateway
 /// answers many requests at the same time, from any task. Browsers find a read-only console at `/console`.
 public struct Gateway: Sendable {
     /// How a gateway works.
     public struct Options: Sendable {
         /// A directory for this gateway alone. It keeps uploads there until their commit, and files while they are fetched.
         public var directory: String
-        /// Whether a caller without a token reads with the store's own rights. Use this only on loopback. The gateway
-        /// then refuses a request whose `Host` names any other address.
-        public var readsWithoutToken: Bool
+        /// The models that a caller without a token may read, as far as the store itself may: names, or patterns such
+        /// as `public/*`. If there are any, the gateway is `isOnLoopback`.
+        public var anonymousModels: [String]
+        /// Whether the gateway refuses a request whose `Host` is no loopback address.
+        public var isOnLoopback = false
         /// Where the gateway fetches models that nobody has pushed; nil for nowhere.
         public var upstream: Upstream?
 
         /// Options with these values.
-        public init(directory: String, readsWithoutToken: Bool = false, upstream: Upstream? = nil) {
+        public init(directory: String, anonymousModels: [String] = [], upstream: Upstream? = nil) {
             self.directory = directory
-            self.readsWithoutToken = readsWithoutToken
+            self.anonymousModels = anonymousModels
             self.upstream = upstream
         }
     }
 
     private let store: Store
-    private let readsWithoutToken: Bool
+    private let opened: NamePatterns
+    private let isOnLoopback: Bool
     private let logger: Logger
     private let hub: HubDoor
     private let s3: S3Door
@@ -40,7 +43,8 @@ public struct Gateway: Sendable {
 
     /// Makes a gateway. It touches neither the store nor the directory before the first request.
     public init(store: Store, options: Options, logger: Logger) {
-        (self.store, readsWithoutToken, self.logger) = (store, options.readsWithoutToken, logger)
+        (self.store, opened, self.logger) = (store, NamePatterns(options.anonymousModels), logger)
+        isOnLoopback = options.isOnLoopback || !opened.isEmpty
         let (catalog, directory) = (Catalog(), options.directory)
         hub = HubDoor(
             catalog: catalog, uploads: HubUploads(directory: directory, logger: logger),
@@ -57,7 +61,7 @@ public struct Gateway: Sendable {
         if let answer = await store.answerProbe(request) { return answer }
         let visit: Visit
         do {
-            visit = try Visit(request, store: store, readsWithoutToken: readsWithoutToken, logger: logger)
+            visit = try Visit(request, store: store, opened: opened, isOnLoopback: isOnLoopback, logger: logger)
         } catch {
             return Refusal(error).hubResponse
         }

@@ -50,8 +50,10 @@ struct History: Sendable {
     func sighting(at revision: String, in upstream: Upstream, _ catalog: Catalog, _ store: Store) async throws
         -> Sighting
     {
-        let name = try await upstreamName(catalog, store)
+        let name = try await upstreamName(at: upstream, catalog, store)
         let commit = try await upstream.commit(of: name, at: revision)
+        // A redirect must not take a name of ours either.
+        if commit.name != name { try await upstream.requireForeign(commit.name, to: store, ifHidden: true) }
         if let own = versions.ownName, ![name, commit.name].contains(where: { $0.lowercased() == own.lowercased() }) {
             throw HoldfastError(
                 .preconditionFailed,
@@ -69,11 +71,16 @@ struct History: Sendable {
     }
 
     /// The name to ask the upstream for. Once it has said its own name, that one counts: a stranger may take an old one.
-    func upstreamName(_ catalog: Catalog, _ store: Store) async throws -> String {
+    ///
+    /// Every request for a model gets its name here, so this throws for a name that must not go upstream.
+    func upstreamName(at upstream: Upstream, _ catalog: Catalog, _ store: Store) async throws -> String {
         try requireCurrent()
-        guard let own = versions.ownName else { return asked }
-        if own.lowercased() == asked.lowercased() { return own }
-        return try await catalog.home(of: own, as: store)?.wasPushed == false ? own : asked
+        var name = versions.ownName ?? asked
+        if name.lowercased() != asked.lowercased(), try await catalog.home(of: name, as: store)?.wasPushed != false {
+            name = asked
+        }
+        try await upstream.requireForeign(name, to: store)
+        return name
     }
 }
 

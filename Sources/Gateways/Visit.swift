@@ -8,10 +8,10 @@ internal import NIOHTTP1
 /// One request: what it asks for, who asks, and how long the answer may take.
 struct Visit: Sendable {
     let request: WebRequest
-    /// The gateway's own store. A door reads and writes through `reader()` and `writer()`.
+    /// The gateway's own store. A door reads and writes through a `Caller`.
     let store: Store
-    /// Whether a caller without a token reads with the gateway's rights.
-    let readsWithoutToken: Bool
+    /// The models that a caller without a token may read.
+    let opened: NamePatterns
     let logger: Logger
     /// What links to this server begin with, such as `https://HOST:PORT`. A proxy may add a path.
     let origin: String
@@ -21,14 +21,14 @@ struct Visit: Sendable {
     private var deadline = ContinuousClock.now + Limits.answerTime
 
     /// Throws a `Refusal` for a bad URL or a bad `Host`.
-    init(_ request: WebRequest, store: Store, readsWithoutToken: Bool, logger: Logger) throws {
-        (self.request, self.readsWithoutToken, self.logger) = (request, readsWithoutToken, logger)
+    init(_ request: WebRequest, store: Store, opened: NamePatterns, isOnLoopback: Bool, logger: Logger) throws {
+        (self.request, self.opened, self.logger) = (request, opened, logger)
         self.store = store.withTimeout(milliseconds: Limits.callMilliseconds)
         target = try Target(request.head.uri)
         let named = request.head.headers["host"]
         let hosts = named + (target.authority.map { [$0] } ?? [])
         // A web page can point its own name at this machine, and could then read the answers.
-        guard !readsWithoutToken || hosts.allSatisfy(Self.isLoopback) else {
+        guard !isOnLoopback || hosts.allSatisfy(Self.isLoopback) else {
             throw Refusal(.forbidden, "This gateway answers only as 127.0.0.1, [::1] or localhost. Use one of them.")
         }
         guard named.count <= 1, let host = hosts.first, Self.isHost(host) else {
@@ -43,47 +43,6 @@ struct Visit: Sendable {
     var path: [String] { target.path }
     var query: Query { target.query }
     var rawPath: String { target.rawPath }
-
-    // MARK: Who asks
-
-    /// The caller's Holdfast token; nil if it has sent none, or only credentials for another service.
-    ///
-    /// - Throws: a 401 for a damaged token. Its owner must not get the gateway's rights instead of its own.
-    func token() throws -> Token? {
-        for text in headers["authorization"].flatMap(Self.secrets) {
-            if let token = Token(presented: text) { return token }
-            // The tokens of the public Hub have 37 characters, and any letters after `hf_`.
-            let isOurs =
-                Token.Kind.allCases.contains { text.hasPrefix($0.rawValue) }
-                || text.hasPrefix("hf_hold") && text.utf8.count != 37
-            if isOurs { throw Refusal(.unauthorized, "The token has a typing error or is cut off. Copy it again.") }
-        }
-        return nil
-    }
-
-    /// The store with the caller's rights, or with the gateway's where a caller may read without a token.
-    func reader() async throws -> Store {
-        if let token = try token() { return try await acting(as: token) }
-        guard readsWithoutToken else {
-            throw Refusal(.unauthorized, "This node needs a Holdfast token. Set one with: eval \"$(holdfast env)\"")
-        }
-        return store
-    }
-
-    /// The store with the rights of the caller's own token.
-    func writer() async throws -> Store {
-        guard let token = try token() else {
-            throw Refusal(.unauthorized, "Writing needs a Holdfast token of your own. Put it into HF_TOKEN.")
-        }
-        return try await acting(as: token)
-    }
-
-    /// Checks a token, and lets the connection count as this client's.
-    func acting(as token: Token) async throws -> Store {
-        let caller = try await store.acting(as: token, from: request.peer)
-        try await request.admit(as: token.id)
-        return caller.withTimeout(milliseconds: Limits.callMilliseconds)
-    }
 
     // MARK: Time
 
@@ -185,14 +144,6 @@ struct Visit: Sendable {
     }
 
     // MARK: Headers
-
-    /// What may be a token in an `Authorization` header: a bearer's word, or the password and the user of `Basic`.
-    private static func secrets(in header: String) -> [String] {
-        let words = header.split(whereSeparator: \.isWhitespace).map(String.init)
-        guard words.count == 2, words[0].lowercased() == "basic" else { return words }
-        let pair = String(decoding: Data(base64Encoded: words[1]) ?? Data(), as: UTF8.self)
-        return pair.split(separator: ":", maxSplits: 1).reversed().map(String.init)
-    }
 
     /// False behind a proxy that does not say how the caller has reached it.
     var knowsOrigin: Bool {

@@ -108,10 +108,16 @@ class Gateway(Door, Server):
     """A process of `holdfast gateway`, and a caller without a token. A test fails if the process ends by itself.
 
     `store` is a site or a `Local`. The gateway has the administrator's token, unless HOLDFAST_TOKEN names another.
+    An open gateway serves all models without a token. Without --upstream-allow, it also fetches for the organisations
+    under which tests both push and fetch. `is_open=False` gives the program's defaults.
     """
 
-    def __init__(self, store, *arguments, **environment):
+    def __init__(self, store, *arguments, is_open=True, **environment):
         world = store.world
+        if is_open:
+            arguments += ("--anonymous", "*")
+            if "--upstream" in arguments and "--upstream-allow" not in arguments:
+                arguments += ("--upstream-allow", "*,acme/*,maker/*,org/*,t/*,team/*")
         if isinstance(store, Local):
             arguments += ("--local", store.directory)
         else:

@@ -62,10 +62,7 @@ struct ConsoleDoor: Sendable {
         case "card.js": return file("text/javascript", PackageResources.card_js)
         default: break
         }
-        guard let token = try visit.token() else {
-            throw Refusal(.unauthorized, "The console needs a Holdfast token. Ask an administrator for one.")
-        }
-        let caller = try await visit.inTime { try await visit.acting(as: token) }
+        let caller = try await visit.inTime { try await Caller(of: visit).own() }
         // Listing a large repository takes longer than other answers may.
         if name == "backups" { return try .json(try await caller.backups(named: visit.query["name"] ?? "").catalog()) }
         return try await visit.inTime { try await data(name, visit.query, as: caller) }

@@ -58,9 +58,9 @@ extension HubDoor {
     }
 
     /// One page of the models that the caller may read, each at its branch `main`.
-    func models(_ visit: Visit, as caller: Store) async throws -> WebResponse {
+    func models(_ visit: Visit, for asking: Caller) async throws -> WebResponse {
         try visit.allow([.GET, .HEAD])
-        let query = visit.query
+        let (query, caller) = (visit.query, asking.lister)
         guard let limit = Int(query["limit"] ?? "\(Int.max)"), let skipped = Int(query["cursor"] ?? "0"), limit > 0,
             skipped >= 0
         else { throw Refusal(.badRequest, "'limit' must be a number above 0, and 'cursor' must come from a link.") }
@@ -72,7 +72,7 @@ extension HubDoor {
             try await catalog.models(
                 from: query["after"].map { $0 + "\0" } ?? "",
                 count: isByTime ? .max : min(skipped, .max / 2) + count + 1, as: caller
-            ) { Self.isListed($0, by: query) }
+            ) { asking.sees($0.version.name) && Self.isListed($0, by: query) }
         }
         if isByTime { found.sort { ($0.version.revision < $1.version.revision) == (query["direction"] == "1") } }
         let rest = found.dropFirst(skipped)
@@ -125,7 +125,7 @@ extension HubDoor {
         try visit.allow([.GET, .HEAD])
         let token = try await visit.inTime { try await caller.ownToken() }
         // Few tokens may look at roles. The Hub's role is only shown, so one that is not built in counts as writing.
-        let mayWrite = try visit.token() != nil && !["reader", "operator", "backup"].contains(token?.role)
+        let mayWrite = !["reader", "operator", "backup"].contains(token?.role)
         return try .json(HubUser(token?.name ?? "holdfast", mayWrite: mayWrite))
     }
 

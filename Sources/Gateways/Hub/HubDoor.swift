@@ -30,7 +30,7 @@ struct HubDoor: Sendable {
                 _ = try await snapshot(of: author.name, at: revision, visit.renewed(), as: author.store)
             }
             if let written { return written }
-            return try await read(visit, as: try await visit.inTime { try await visit.reader() })
+            return try await read(visit)
         } catch {
             var refusal = Refusal(error)
             // Hub clients send an ID with each request, and show the one of the answer in their errors.
@@ -47,7 +47,7 @@ struct HubDoor: Sendable {
     }
 
     private func download(_ address: HubAddress, _ visit: Visit) async throws -> WebResponse {
-        let caller = try await visit.inTime { try await visit.reader() }
+        let caller = try await visit.reader(of: address.name, in: catalog)
         try visit.allow([.GET, .HEAD])
         let snapshot = try await snapshot(of: address.name, at: address.revision, visit, as: caller)
         guard let file = snapshot.files.file(at: address.path) else { throw Self.lacks("file", address, snapshot) }
@@ -80,15 +80,20 @@ struct HubDoor: Sendable {
         }
     }
 
-    private func read(_ visit: Visit, as caller: Store) async throws -> WebResponse {
+    private func read(_ visit: Visit) async throws -> WebResponse {
+        let asking = try await visit.inTime { try await Caller(of: visit) }
+        func reader(of name: String) async throws -> Store {
+            try await visit.inTime { try await asking.reader(of: name, in: catalog) }
+        }
         let route = visit.path.filter { !$0.isEmpty }
-        if route == ["api", "whoami-v2"] { return try await whoami(visit, as: caller) }
-        if route == ["api", "models"] { return try await models(visit, as: caller) }
+        if route == ["api", "whoami-v2"] { return try await whoami(visit, as: try asking.own()) }
+        if route == ["api", "models"] { return try await models(visit, for: asking) }
         guard var address = HubAddress(api: visit.path) else { throw Self.unknown(route) }
         // Only uploads have that action, so this is a model of that name.
         if address.rest == ["settings"], !address.name.contains("/") {
             (address.name, address.rest) = (address.name + "/settings", [])
         }
+        let caller = try await reader(of: address.name)
         // `secret/discussions` may be a route of the pushed model `secret`. Then it must not go upstream.
         if let short = address.shortName {
             try await visit.inTime { [name = address.name] in
@@ -101,6 +106,7 @@ struct HubDoor: Sendable {
         } catch let refusal as Refusal where refusal.code == "RepoNotFound" && address.rest.count == 1 {
             // The action may be the second part of a name, as in `org/refs`.
             (address.name, address.rest) = ("\(address.name)/\(address.rest[0])", [])
+            let caller = try await reader(of: address.name)
             guard try await visit.inTime({ [address] in try await exists(address.name, as: caller) }) else {
                 throw refusal
             }

@@ -42,7 +42,7 @@ struct OCIDoor: Sendable {
     private static let commonHeaders: HTTPHeaders = ["Docker-Distribution-API-Version": "registry/2.0"]
 
     private func route(_ visit: Visit) async throws -> WebResponse {
-        let caller = try await visit.inTime { try await visit.reader() }
+        let asking = try await visit.inTime { try await Caller(of: visit) }
         guard visit.method == .GET || visit.method == .HEAD else {
             throw Refusal(
                 .methodNotAllowed, code: "UNSUPPORTED",
@@ -50,10 +50,14 @@ struct OCIDoor: Sendable {
                 headers: ["Allow": "GET, HEAD"])
         }
         let path = Array(visit.path.dropFirst())
-        if path.isEmpty || path == [""] { return try .json([String: String]()) }
+        if path.isEmpty || path == [""] {
+            // Clients send their credentials only if this route asks for them. Those without any go on without.
+            _ = try asking.own()
+            return try .json([String: String]())
+        }
         if path == ["_catalog"] {
             let page = try Self.page(
-                of: try await visit.inTime { try await repositories(for: visit, as: caller) }, for: visit)
+                of: try await visit.inTime { try await repositories(for: visit, of: asking) }, for: visit)
             return try .json(["repositories": page.words], headers: page.headers)
         }
         guard path.count > 2,
@@ -64,7 +68,10 @@ struct OCIDoor: Sendable {
                 "Below /v2/NAME/, Holdfast has manifests/REF, blobs/DIGEST and tags/list.")
         }
         let (name, kind, word) = (path.dropLast(2).joined(separator: "/"), path[path.count - 2], path[path.count - 1])
-        let (model, tagged) = try await visit.inTime { try await self.model(named: name, as: caller) }
+        // ollama needs an organisation, so `library/NAME` may stand for `NAME`.
+        let meant = name.hasPrefix("library/") ? [name, String(name.trimmingPrefix("library/"))] : [name]
+        let (caller, names) = try await visit.inTime { try await asking.reader(ofAny: meant, in: catalog) }
+        let (model, tagged) = try await visit.inTime { try await self.model(named: name, among: names, as: caller) }
         if kind == "tags" {
             struct Tags: Encodable {
                 var name: String
@@ -92,10 +99,12 @@ struct OCIDoor: Sendable {
 
     /// The model that a repository stands for, and the name under which its tags are looked up.
     ///
-    /// References have no capitals. And ollama needs an organisation, so `library/NAME` may stand for `NAME`.
-    private func model(named name: String, as caller: Store) async throws -> (model: String, tagged: String) {
+    /// References have no capitals.
+    private func model(named name: String, among names: [String], as caller: Store) async throws -> (
+        model: String, tagged: String
+    ) {
         var homes: [(name: String, home: ModelHome)] = []
-        for name in name.hasPrefix("library/") ? [name, String(name.drop { $0 != "/" }.dropFirst())] : [name] {
+        for name in names {
             if let home = try await catalog.home(of: name, as: caller) { homes.append((name, home)) }
         }
         // If either name was ever pushed, fetched models do not count.
@@ -126,34 +135,35 @@ struct OCIDoor: Sendable {
     }
 
     /// The repositories of one page, and one more if there are more.
-    private func repositories(for visit: Visit, as caller: Store) async throws -> Set<String> {
+    private func repositories(for visit: Visit, of caller: Caller) async throws -> Set<String> {
+        func isSeen(_ named: NamedVersion) -> Bool { caller.sees(named.version.name) }
         guard visit.query["n"] != nil else {
-            return Set(try await catalog.models(as: caller).map { $0.version.name.lowercased() })
+            return Set(try await catalog.models(as: caller.lister, where: isSeen).map { $0.version.name.lowercased() })
         }
-        return try await words(for: visit, as: caller, word: { $0.version.name.lowercased() }) {
+        return try await words(for: visit, as: caller.lister, word: { $0.version.name.lowercased() }, isSeen: isSeen) {
             try await $0.namedVersions(from: $2, limit: $3, onlyMain: true, ignoringCase: true, consistency: $1)
         }
     }
 
     /// The same for the tags of a model.
     private func tags(of model: String, for visit: Visit, as caller: Store) async throws -> Set<String> {
-        try await words(for: visit, as: caller, word: \.word) {
+        try await words(for: visit, as: caller, word: \.word, isSeen: { _ in true }) {
             try await $0.namedVersions(startingWith: model + "@", from: "\(model)@\($2)", limit: $3, consistency: $1)
         }
     }
 
     private func words(
-        for visit: Visit, as caller: Store, word: (NamedVersion) -> String,
+        for visit: Visit, as caller: Store, word: (NamedVersion) -> String, isSeen: (NamedVersion) -> Bool,
         ask: (Store, ReadConsistency, _ from: String, _ limit: Int) async throws -> [NamedVersion]
     ) async throws -> Set<String> {
         let count = try Self.pageSize(for: visit)
         var (words, last) = (Set<String>(), visit.query["last"] ?? "")
+        var limit = min(count, NamedVersion.pageMax - 1) + 1
         while words.count <= count {
-            let limit = min(count - words.count, NamedVersion.pageMax - 1) + 1
-            let page = try await catalog.named(as: caller) { try await ask($0, $1, last + "\0", limit) }.map(word)
-            words.formUnion(page)
+            let page = try await catalog.named(as: caller) { try await ask($0, $1, last + "\0", limit) }
+            words.formUnion(page.filter(isSeen).map(word))
             guard page.count == limit, let end = page.last else { break }
-            last = end
+            (last, limit) = (word(end), NamedVersion.pageMax)
         }
         return words
     }

@@ -1,9 +1,10 @@
 internal import Primitives
-internal import Glibc
 internal import Holdfast
 internal import NIOHTTP1
 
-/// S3 for reading. Its one bucket has a key `NAME@VERSION/PATH` for each file, also under each alias and `latest`.
+/// S3 for reading. Its one bucket has a key `NAME@VERSION/PATH` for each file.
+///
+/// It serves no alias and no `latest`. A client asks for each file by itself, so it would mix versions if the name moved.
 struct S3Door: Sendable {
     static let bucket = "models"
     let catalog: Catalog
@@ -23,10 +24,16 @@ struct S3Door: Sendable {
     }
 
     func answer(_ visit: Visit) async -> WebResponse {
+        let claim = S3Claim(headers: visit.headers, query: visit.query)
         do {
-            return try await visit.inTime { try await route(visit) }
+            return try await visit.inTime { try await route(visit, for: try await Caller(of: visit, claiming: claim)) }
         } catch {
-            return Self.response(Refusal(error))
+            var refusal = Refusal(error)
+            if refusal.status == .unauthorized, let claim, !S3Keys.isAccessKey(claim.accessKey) {
+                refusal.code = "InvalidAccessKeyId"
+                refusal.message = "The access key is not one of Holdfast. " + refusal.message
+            }
+            return Self.response(refusal)
         }
     }
 
@@ -44,11 +51,7 @@ struct S3Door: Sendable {
             refusal.status == .unauthorized ? .forbidden : refusal.status, headers: refusal.headers)
     }
 
-    private func route(_ visit: Visit) async throws -> WebResponse {
-        // On loopback, keys of the real S3 are ignored like any foreign credential.
-        let claim = S3Claim(headers: visit.headers, query: visit.query)
-            .flatMap { visit.readsWithoutToken && !S3Keys.isAccessKey($0.accessKey) ? nil : $0 }
-        let caller = try await caller(of: visit, claiming: claim)
+    private func route(_ visit: Visit, for caller: Caller) async throws -> WebResponse {
         guard visit.method == .GET || visit.method == .HEAD else {
             throw Refusal(
                 .forbidden, code: "AccessDenied",
@@ -66,33 +69,11 @@ struct S3Door: Sendable {
                 "Holdfast's S3 has no '\(asked.name)'. It only lists keys and reads objects.")
         }
         let key = visit.path.dropFirst().joined(separator: "/")
-        guard key.isEmpty else { return try await object(key, for: visit, as: caller) }
+        guard key.isEmpty else { return try await object(key, for: visit, of: caller) }
         if visit.method == .HEAD { return WebResponse(.ok, headers: ["x-amz-bucket-region": "us-east-1"]) }
         // An empty location means us-east-1.
         if visit.query["location"] != nil { return S3Document("LocationConstraint").response() }
-        return try await S3Listing(visit.query).answer(from: catalog, as: caller)
-    }
-
-    private func caller(of visit: Visit, claiming claim: S3Claim?) async throws -> Store {
-        let advice = "Get the keys of your token with: holdfast env s3"
-        guard let claim else {
-            guard try visit.readsWithoutToken || visit.token() != nil else {
-                throw Refusal(.forbidden, code: "AccessDenied", "The request is not signed. \(advice)")
-            }
-            return try await visit.reader()
-        }
-        let signature = try claim.signature(of: visit.method, path: visit.path, now: time(nil))
-        guard S3Keys.isAccessKey(claim.accessKey) else {
-            throw Refusal(.forbidden, code: "InvalidAccessKeyId", "The access key is not one of Holdfast. \(advice)")
-        }
-        do throws(HoldfastError) {
-            let caller = try await visit.store.acting(signedWith: signature, from: visit.request.peer)
-            try await visit.request.admit(as: String(claim.accessKey.trimmingPrefix("HOLD")))
-            return caller
-        } catch {
-            guard error.code == .unauthenticated else { throw Refusal(error) }
-            throw Refusal(.forbidden, code: "SignatureDoesNotMatch", error.message)
-        }
+        return try await S3Listing(visit.query).answer(from: catalog, for: caller)
     }
 
     private static var buckets: WebResponse {
@@ -107,28 +88,23 @@ struct S3Door: Sendable {
         return document.response()
     }
 
-    private func object(_ text: String, for visit: Visit, as caller: Store) async throws -> WebResponse {
+    private func object(_ text: String, for visit: Visit, of asking: Caller) async throws -> WebResponse {
         let missing = Refusal(
             .notFound, code: "NoSuchKey",
             "There is no such key, or your token may not read it. Keys are NAME@VERSION/PATH.")
+        guard let key = S3Key(text) else { throw missing }
+        let caller = try await asking.reader(of: key.name, in: catalog)
         let standbyReads = catalog.standbyReads
-        guard let key = S3Key(text), let version = try await catalog.version(of: key.name, key.word, as: caller) else {
-            throw missing
-        }
+        guard let version = try await key.version(in: catalog, as: caller) else { throw missing }
         let mayBeFromStandby = catalog.standbyReads != standbyReads
         var snapshot = try await catalog.snapshot(of: version, as: caller)
         snapshot.mayBeFromStandby = mayBeFromStandby
         guard let file = snapshot.files.file(at: key.path) else { throw missing }
         let modified = Int(version.publishedMilliseconds / 1_000)
         var headers: HTTPHeaders = ["ETag": "\"\(file.etag)\"", "Last-Modified": UTCTime(seconds: modified).httpDate]
-        let canGoBack = key.word != version.version
-        var isAmbiguous = false
-        if canGoBack, ["if-modified-since", "if-unmodified-since"].contains(where: visit.headers.contains(name:)) {
-            isAmbiguous = try await sharesTime(version, knownAs: key.word, as: caller)
-        }
         // A wrong If-Match comes first, and `WebResponse.file` refuses it.
         if visit.headers.first(name: "if-match").map({ $0 == "*" || $0.contains(file.etag) }) != false,
-            try Self.isUnchanged(visit.headers, since: modified, canGoBack: canGoBack, isAmbiguous: isAmbiguous)
+            try Self.isUnchanged(visit.headers, since: modified)
         {
             return WebResponse(.notModified, headers: headers)
         }
@@ -158,39 +134,16 @@ struct S3Door: Sendable {
         return response
     }
 
-    /// Whether this alias, or `latest`, has meant other files of the same second. A move copies many versions in one.
-    private func sharesTime(_ version: ModelVersion, knownAs word: String, as caller: Store) async throws -> Bool {
-        let twins = try await catalog.everyVersion(of: version.name, as: caller).filter {
-            !$0.isPartial && $0.root != version.root
-                && $0.publishedMilliseconds / 1_000 == version.publishedMilliseconds / 1_000
-        }
-        guard !twins.isEmpty, word != "latest" else {
-            return twins.contains { $0.revision > version.revision && $0.resolvable.ref == nil }
-        }
-        let named = Set(try await catalog.log(of: version.name, as: caller).filter { $0.alias == word }.map(\.version))
-        return twins.contains { named.contains($0.version) }
-    }
-
     /// Applies the conditions on times. Each counts only without its condition on the ETag (RFC 9110, section 13.2.2).
-    ///
-    /// - Parameters:
-    ///   - canGoBack: an alias can move to an older version, so only the same time shows that it has not moved.
-    ///   - isAmbiguous: even the same time does not show that.
-    private static func isUnchanged(_ headers: HTTPHeaders, since modified: Int, canGoBack: Bool, isAmbiguous: Bool)
-        throws -> Bool
-    {
+    private static func isUnchanged(_ headers: HTTPHeaders, since modified: Int) throws -> Bool {
         func time(_ name: String, unless stronger: String) -> Int? {
             headers.contains(name: stronger) ? nil : headers.first(name: name).flatMap(UTCTime.init(httpDate:))?.seconds
         }
-        // A range of another version would be joined to the bytes that the client has.
-        let needsSameTime = canGoBack && headers.contains(name: "range")
-        if let limit = time("if-unmodified-since", unless: "if-match"),
-            needsSameTime ? modified != limit || isAmbiguous : modified > limit
-        {
+        if let limit = time("if-unmodified-since", unless: "if-match"), modified > limit {
             throw Refusal(.preconditionFailed, "The object has changed since the time in If-Unmodified-Since.")
         }
         guard let known = time("if-modified-since", unless: "if-none-match") else { return false }
-        return canGoBack ? modified == known && !isAmbiguous : modified <= known
+        return modified <= known
     }
 }
 

@@ -1,4 +1,7 @@
-/// A key of the bucket, `NAME@WORD/PATH`. The word is a version, an alias or `latest`.
+internal import Holdfast
+internal import NIOHTTP1
+
+/// A key of the bucket, `NAME@WORD/PATH`. It exists only if the word is a version's own name.
 struct S3Key: Sendable {
     let name: String
     let word: String
@@ -18,4 +21,16 @@ struct S3Key: Sendable {
 
     /// What all keys of its version begin with.
     var folder: String { "\(name)@\(word)/" }
+
+    /// Nil if the word names nothing. Throws a 404 for an alias and for `latest`.
+    func version(in catalog: Catalog, as caller: Store) async throws -> ModelVersion? {
+        guard let found = try await catalog.version(of: name, word, as: caller) else { return nil }
+        guard found.version == word else {
+            throw Refusal(
+                .notFound, code: "NoSuchKey",
+                "S3 serves only versions, because \(name)@\(word) can move between two files. Name its version: "
+                    + "\(found.reference)/")
+        }
+        return found
+    }
 }

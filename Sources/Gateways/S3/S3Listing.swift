@@ -40,56 +40,81 @@ struct S3Listing: Sendable {
         }
     }
 
-    /// Reads the page.
-    func answer(from catalog: Catalog, as caller: Store) async throws -> WebResponse {
-        let end = ContinuousClock.now + Limits.pageTime
+    /// Reads the page. A model or a version that is not there gets an error, because a sync would empty its target.
+    func answer(from catalog: Catalog, for caller: Caller) async throws -> WebResponse {
         var page = S3Page(prefix: prefix, delimiter: query["delimiter"] ?? "", after: after, entriesMax: keysMax)
-        let (delimiter, limit) = (query["delimiter"] ?? "", min(keysMax + 2, NamedVersion.pageMax))
-        var from: String? = keysMax == 0 ? nil : S3Key(after)?.folder ?? after
-        while let start = from.take() {
-            let folders = try await folders(from: start, limit: limit, delimiter: delimiter, catalog, caller)
-            for (folder, version) in folders where !page.isTruncated {
-                if ContinuousClock.now > end { page.takeNoMore() }
-                guard version.files > 0, page.needsFiles(of: folder) else { continue }
-                let files = try await catalog.open(version, as: caller).files
-                page.add(files, of: folder, milliseconds: version.publishedMilliseconds / 1_000 * 1_000)
+        // A prefix that ends in a word means that word only, so `m@1` does not list `m@10`.
+        let key = S3Key(prefix) ?? S3Key(prefix + "/")
+        var store = caller.lister
+        if let key { store = try await caller.reader(of: key.name, in: catalog) }
+        if let key, !key.word.isEmpty {
+            guard let version = try await key.version(in: catalog, as: store) else {
+                throw try await refusal(ofAbsent: key, catalog, store)
             }
-            if folders.count == limit, !page.isTruncated { from = folders.last.map { $0.0 + "\0" } }
+            if keysMax > 0 { try await add(version, as: key.folder, to: &page, catalog, store) }
+        } else if keysMax > 0 {
+            try await addVersions(to: &page, catalog, store, seenBy: caller)
+            if page.entries.isEmpty, !prefix.isEmpty, after.isEmpty {
+                if key == nil, !caller.sees(prefix) { throw Caller.stranger }
+                throw Refusal(
+                    .notFound, code: "NoSuchKey",
+                    "No version that the token may read has this prefix. Keys are NAME@VERSION/PATH. List the "
+                        + "versions with: holdfast model list")
+            }
         }
         return document(page).response()
     }
 
-    /// The next folders that may hold keys with the prefix, in order.
-    private func folders(from: String, limit: Int, delimiter: String, _ catalog: Catalog, _ caller: Store) async throws
-        -> [(String, ModelVersion)]
+    /// Adds the versions whose folders begin with the prefix, in order.
+    private func addVersions(to page: inout S3Page, _ catalog: Catalog, _ store: Store, seenBy caller: Caller)
+        async throws
     {
-        if let key = S3Key(prefix) {
-            if let found = try await catalog.version(of: key.name, key.word, as: caller) {
-                return [(key.folder, found)]
+        let end = ContinuousClock.now + Limits.pageTime
+        var (from, delimiter) = (Optional(S3Key(after)?.folder ?? after), query["delimiter"] ?? "")
+        var limit = min(keysMax + 2, NamedVersion.pageMax)
+        while let start = from.take(), !page.isTruncated {
+            let names = try await catalog.named(as: store) {
+                try await $0.namedVersions(
+                    startingWith: prefix, from: start, limit: limit, ending: "/", delimiter: delimiter, consistency: $1)
             }
-            try await requireAbsent(key, catalog, caller)
-            // An empty page would pass for the end of the list.
-            guard query["continuation-token"] ?? query["marker"] ?? "" == "" || !after.hasPrefix(key.folder) else {
-                throw Refusal(.notFound, code: "NoSuchKey", "\(key.folder) has gone since the listing's last page.")
+            if names.count == limit { from = names.last.map { $0.text + "/\0" } }
+            let skipping = delimiter
+            delimiter = query["delimiter"] ?? ""
+            for named in names where !page.isTruncated {
+                if ContinuousClock.now > end { page.takeNoMore() }
+                if named.word == named.version.version, caller.sees(named.version.name) {
+                    try await add(named.version, as: named.text + "/", to: &page, catalog, store)
+                } else if !skipping.isEmpty, (named.text + "/").dropFirst(prefix.count).dropLast().contains(skipping) {
+                    // The cluster has left out the other names of this common prefix, and one of them may be shown.
+                    (from, delimiter, limit) = (named.text + "/\0", "", NamedVersion.pageMax)
+                    break
+                }
             }
-            return []
         }
-        return try await catalog.named(as: caller) {
-            try await $0.namedVersions(
-                startingWith: prefix, from: from, limit: limit, ending: "/", delimiter: delimiter, consistency: $1)
-        }.map { ($0.text + "/", $0.version) }
     }
 
-    /// Throws if there may be a version that S3 cannot show. If its folder looked empty, a sync would empty its target.
-    private func requireAbsent(_ key: S3Key, _ catalog: Catalog, _ caller: Store) async throws {
+    private func add(
+        _ version: ModelVersion, as folder: String, to page: inout S3Page, _ catalog: Catalog, _ store: Store
+    )
+        async throws
+    {
+        guard version.files > 0, page.needsFiles(of: folder) else { return }
+        let files = try await catalog.open(version, as: store).files
+        page.add(files, of: folder, milliseconds: version.publishedMilliseconds / 1_000 * 1_000)
+    }
+
+    /// Why S3 has no such folder.
+    private func refusal(ofAbsent key: S3Key, _ catalog: Catalog, _ caller: Store) async throws -> Refusal {
         let name = HubUploads.name(of: key.name)
-        guard Names.isModel(name) else { return }
+        let missing = Refusal(
+            .notFound, code: "NoSuchKey", "There is no such version. List the versions with: holdfast model list")
+        guard Names.isModel(name) else { return missing }
         // A missing model gets the same 403, so the answer does not reveal which models exist.
         guard let history = try await catalog.history(of: name, as: caller) else {
-            throw Refusal(.forbidden, code: "AccessDenied", "The token may not pull \(name).")
+            return Refusal(.forbidden, code: "AccessDenied", "The token may not pull \(name).")
         }
         guard history.isCurrent else {
-            throw Refusal(
+            return Refusal(
                 .serviceUnavailable,
                 "A standby has answered. It lacks \(key.folder), but the primary may have it. See: holdfast site status"
             )
@@ -106,15 +131,16 @@ struct S3Listing: Sendable {
             }
             if found == nil, ["latest", Resolver.main].contains(Resolver.word(of: revision)), !history.visible.isEmpty {
                 let advice = "Choose one with: holdfast model list \(name)"
-                throw Refusal(.notFound, code: "NoSuchKey", "\(name) has no latest version. \(advice)")
+                return Refusal(.notFound, code: "NoSuchKey", "\(name) has no latest version. \(advice)")
             }
             guard let found else { continue }
             let whole = found.isPartial ? history.visible.last { $0.fetchedCommit == found.fetchedCommit } : found
             let advice =
                 whole.map { "Name its version: \($0.reference)/" }
                 ?? "Fetch all its files with: holdfast model import hf://\(history.asked)@\(revision)"
-            throw Refusal(.notFound, code: "NoSuchKey", "Only Hub clients know \(key.name)@\(revision). \(advice)")
+            return Refusal(.notFound, code: "NoSuchKey", "Only Hub clients know \(key.name)@\(revision). \(advice)")
         }
+        return missing
     }
 
     private func document(_ page: S3Page) -> S3Document {

@@ -128,7 +128,7 @@ struct HubUploads: Sendable {
     /// Checks the little that needs no schema. A push takes any card.
     private func checkCard(_ visit: Visit) async throws -> WebResponse {
         struct Question: Decodable { var content: String? }
-        _ = try await visit.inTime { try await visit.reader() }
+        _ = try await visit.inTime { try await Caller(of: visit) }
         let card = try await visit.json(Question.self).content ?? ""
         let (error, warning) = try await offThePool { () -> (String?, String?) in
             guard let matter = FrontMatter(Array(card.utf8)), matter.isClosed else {

@@ -27,19 +27,24 @@ struct DataSets: Sendable {
             action == "paths-info"
                 ? visit.method == .POST : Self.reads.contains(action) && [.GET, .HEAD].contains(visit.method)
         else { return nil }
-        let caller = try await visit.inTime { try await visit.reader() }
         // A model may belong to an organisation of this name.
-        if let model = HubAddress(download: visit.path),
-            try await visit.inTime({ try await catalog.home(of: model.name, as: caller) })?.wasPushed == true
-        {
-            return nil
+        let model = HubAddress(download: visit.path)?.name
+        let isModel = try await visit.inTime {
+            let caller = try await Caller(of: visit)
+            if let model, caller.sees(model), try await catalog.home(of: model, as: caller.lister)?.wasPushed == true {
+                return true
+            }
+            _ = try await caller.reader(of: address.name, in: catalog)
+            return false
         }
+        if isModel { return nil }
         let body =
             visit.method == .POST ? try await visit.request.body.collect(upTo: Limits.jsonBytesMax) : ByteBuffer()
         return try await visit.inTime {
             do {
                 try upstream.requireAllowed(address.name)
                 try await requireNotPushed(address.name, visit)
+                try await upstream.requireForeign(address.name, to: visit.store)
                 return try await pass(address, body: body, visit)
             } catch {
                 throw Refusal(fetching: error)

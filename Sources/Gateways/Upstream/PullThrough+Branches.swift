@@ -93,7 +93,7 @@ extension PullThrough {
         let job = try branches.refs.job(key, keeping: { _ in upstream.refreshInterval }) { [self] in
             try await attempt(key) {
                 try await upstream.withoutRetries.refs(
-                    of: history.upstreamName(catalog, store), withPullRequests: withPullRequests)
+                    of: history.upstreamName(at: upstream, catalog, store), withPullRequests: withPullRequests)
             }.get()
         }
         // The job has logged its failure.
@@ -190,7 +190,7 @@ extension PullThrough {
             if case .failure = outcome { min(upstream.refreshInterval, Limits.outageTime) } else { .zero }
         } work: { [self] in
             try await attempt(listing.reference) {
-                let name = try await history.upstreamName(catalog, store)
+                let name = try await history.upstreamName(at: upstream, catalog, store)
                 let address = UpstreamFile(upstream: upstream, name: name, commit: listed.commit, file: file).address
                 let head = try await upstream.send(.HEAD, to: address, followsRedirects: false).head
                 // A mirror may not know HEAD.

@@ -8,7 +8,7 @@ internal import Synchronization
 ///
 /// Invariants:
 /// 1. Nothing is asked of the upstream before the caller's own store has just said that the name was never pushed. A
-///    caller that may not pull the name does not get that far.
+///    caller that may not pull the name does not get that far. `Upstream.requireForeign` guards its organisation.
 /// 2. The caller's store reads, and the gateway's store writes. `sharedHistory` is the one exception.
 /// 3. A client learns of a commit only when the cluster has its listing. So any gateway can answer its next request.
 /// 4. The work for the upstream belongs to no request. Requests join it, and may leave.
@@ -75,7 +75,7 @@ final class PullThrough: Sendable {
             // Keeps (1) and (2).
             guard let upstream, !history.wasPushed else { throw error }
             listing = try await FetchedModel(name: version.name, store: store, catalog: catalog).read(
-                version, mendingFrom: (upstream, try await history.upstreamName(catalog, store)))
+                version, mendingFrom: (upstream, try await history.upstreamName(at: upstream, catalog, store)))
         }
         let known = Known(listing)
         state.withLock { state in
@@ -156,11 +156,13 @@ final class PullThrough: Sendable {
         guard !history.wasPushed, try await catalog.home(of: history.asked, as: caller)?.wasPushed == false else {
             throw Refusal(.serviceUnavailable, "\(lacking), and fetches nothing for a name that somebody has pushed.")
         }
-        let name = try await history.upstreamName(catalog, store)
-        do { try upstream.requireAllowed(name) } catch {
+        do {
+            let name = try await history.upstreamName(at: upstream, catalog, store)
+            try upstream.requireAllowed(name)
+            return UpstreamFile(upstream: upstream, name: name, commit: commit, file: file)
+        } catch let error as HoldfastError where error.code == .notFound {
             throw Refusal(.serviceUnavailable, "\(lacking). \(error.message)")
         }
-        return UpstreamFile(upstream: upstream, name: name, commit: commit, file: file)
     }
 
     private func fetch(_ source: UpstreamFile, _ known: Known, into name: String, isLost: Bool) throws -> Fetch {

@@ -52,7 +52,7 @@ extension Upstream {
                     "Somebody has pushed \(pushed), so it is not fetched. To push the upstream's files as a new version, "
                         + "add --as \(pushed)")
             }
-            let source = try await history.upstreamName(catalog, store)
+            let source = try await history.upstreamName(at: upstream, catalog, store)
             var pinned: ModelVersion?
             if Catalog.isCommit(revision), case .version(let found) = history.meaning(of: revision), found.isPartial {
                 pinned = found
@@ -135,7 +135,7 @@ extension Upstream {
                 "'\(name)@\(revision)' names no model of a Hub. Write hf://ORG/NAME or hf://ORG/NAME@REVISION.")
         }
         var upstream = self
-        upstream.chosenPatience = .long(timeout)
+        (upstream.chosenPatience, upstream.isForImport) = (.long(timeout), true)
         do {
             return try await work(upstream)
         } catch {

@@ -1,6 +1,6 @@
+internal import Primitives
 internal import Dialling
 internal import FoundationEssentials
-internal import Glibc
 public import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
@@ -9,7 +9,7 @@ internal import NIOHTTP1
 ///
 /// ```swift
 /// let hub = try Upstream(url: "https://huggingface.co", token: nil)
-/// let options = Gateway.Options(directory: directory, readsWithoutToken: true, upstream: hub)
+/// let options = Gateway.Options(directory: directory, upstream: hub)
 /// ```
 /// Its token goes only to the origin of its URL, wherever a redirect leads. It may be used from any task.
 public struct Upstream: Sendable, CustomStringConvertible {
@@ -22,7 +22,8 @@ public struct Upstream: Sendable, CustomStringConvertible {
     /// A gateway takes no less than 7 s, and a minute once a download has begun.
     public var timeout: Duration?
     /// If there are any, only names that match one of these patterns are asked for. `*` matches any text, and letter
-    /// case is ignored.
+    /// case is ignored. A gateway asks for no name of an organisation that has a pushed model, unless a pattern that
+    /// begins with `ORG/` matches it.
     public var allowedNames: [String] = []
     /// A gateway remembers for so long what a branch names.
     public var refreshInterval = Duration.seconds(60)
@@ -33,6 +34,8 @@ public struct Upstream: Sendable, CustomStringConvertible {
     let base: UpstreamAddress
     /// Nil for that of a client that waits.
     var chosenPatience: Patience?
+    /// Whether a person has named the upstream's model, which no client of a gateway does.
+    var isForImport = false
     private let client = HTTPClient()
     private var token: String?
     /// Until when the upstream wants to be left alone, and the status with which it has said so.
@@ -108,10 +111,32 @@ public struct Upstream: Sendable, CustomStringConvertible {
 
     /// Throws unless `allowedNames` has this name.
     func requireAllowed(_ name: String) throws(HoldfastError) {
-        func matches(_ pattern: String) -> Bool { fnmatch(pattern.lowercased(), name.lowercased(), 0) == 0 }
-        guard !allowedNames.isEmpty, !allowedNames.contains(where: matches) else { return }
+        guard !allowedNames.isEmpty, !NamePatterns(allowedNames).matches(name, ignoringCase: true) else { return }
         throw HoldfastError(
             .notFound, "This gateway does not fetch \(name). Its operator can add the name to --upstream-allow.",
+            details: [Self.codeDetail: "RepoNotFound"])
+    }
+
+    /// Throws if a gateway must keep this name from the upstream: its organisation has a pushed model, so the name
+    /// may be that of our next one, and anybody could publish files under it there.
+    ///
+    /// - Parameter ifHidden: whether a name passes that the store may not pull, and so cannot judge.
+    func requireForeign(_ name: String, to store: Store, ifHidden: Bool = false) async throws(HoldfastError) {
+        guard !isForImport, let slash = name.firstIndex(of: "/"), case let organisation = name[..<slash],
+            !NamePatterns(allowedNames).naming(organisation).matches(name, ignoringCase: true)
+        else { return }
+        // A data set may have a name that no model can have.
+        let model = Names.isModel(name) ? name : organisation + "/m"
+        guard Names.isModel(model) else { return }
+        let isOurs = try await store.organisationWasPushed(of: model)
+        guard isOurs ?? !ifHidden else { return }
+        let reason =
+            isOurs == nil
+            ? "its own token may not pull that name."
+            : "\(organisation) has pushed models here. If the upstream's \(organisation) can be trusted, start the "
+                + "gateway with: --upstream-allow '\(organisation)/*'. To go on fetching all else, add: --upstream-allow '*'"
+        throw HoldfastError(
+            .notFound, "This gateway does not fetch \(name), because \(reason)",
             details: [Self.codeDetail: "RepoNotFound"])
     }
 

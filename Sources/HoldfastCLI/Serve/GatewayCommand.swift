@@ -11,12 +11,11 @@ struct GatewayCommand: AsyncParsableCommand {
         commandName: "gateway",
         abstract: "Serve models locally through the Hugging Face, S3 and OCI APIs.",
         discussion: """
-            Set HF_ENDPOINT or AWS_ENDPOINT_URL to http://127.0.0.1:7080. A request with a Holdfast token acts as \
-            that token. Any other request, even from an unauthenticated client, may read whatever the gateway's token \
-            may read. So every user of this machine has that access. The gateway keeps working when a node fails. Stop \
-            it with Ctrl-C or SIGTERM.
+            A caller reads and writes with its own token. 'holdfast env --gateway 127.0.0.1:7080' points your \
+            programs at the gateway, with your token. A request without a token gets 401, unless \
+            --anonymous opens its model. The gateway keeps working when a node fails. Stop it with Ctrl-C or SIGTERM.
 
-            With --upstream, the gateway fetches models that nobody pushed, and keeps them in the store. Set \
+            With --upstream, the gateway fetches models of organisations that have pushed none, and keeps them. Set \
             HOLDFAST_UPSTREAM_TOKEN for gated models, and --timeout for a mirror that is silent for over 7 s. \
             Reads of public data sets pass through. Uploads wait in TMPDIR, or else in /var/tmp.
 
@@ -25,12 +24,18 @@ struct GatewayCommand: AsyncParsableCommand {
             """)
 
     @Option(help: ArgumentHelp("Where to listen, on loopback. Port 0 lets the system choose.", valueName: "host:port"))
-    var listen = "127.0.0.1:7080"
+    var listen = GatewayCommand.usualAddress
+    @Option(
+        help: ArgumentHelp(
+            "Let every user of this machine read the models that match, such as 'public/*', without a token. ollama "
+                + "needs that. Repeat it for more.", valueName: "pattern"))
+    var anonymous: [String] = []
     @Option(help: ArgumentHelp("A hub to fetch from, such as https://huggingface.co.", valueName: "url"))
     var upstream: String?
     @Option(
         help: ArgumentHelp(
-            "Fetch only names that match, such as 'meta-llama/*'. Repeat it for more.", valueName: "pattern"))
+            "Fetch only names that match, such as 'meta-llama/*'. An organisation that it spells out is fetched even "
+                + "if it has pushed models. Repeat it for more.", valueName: "pattern"))
     var upstreamAllow: [String] = []
     @Option(
         help: ArgumentHelp(
@@ -39,14 +44,15 @@ struct GatewayCommand: AsyncParsableCommand {
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
+    static let usualAddress = "127.0.0.1:7080"
     /// How often the gateway asks the cluster something. A client learns no addresses in its first second, so the
     /// second question comes early.
     private static let contactPauses = (first: Duration.seconds(1), later: Duration.seconds(10))
 
     func run() async throws {
-        let hasPort = listen.contains(":") && !listen.hasSuffix("]")
-        let address = try Endpoint.check(hasPort ? listen : listen + ":7080", portZero: true)
+        let address = try Self.address(listen, portZero: true)
         let upstream = try makeUpstream()
+        let opened = try Self.patterns(anonymous, of: "--anonymous", example: "public/*")
         let log = DaemonLog()
         defer {
             log.close()
@@ -58,8 +64,9 @@ struct GatewayCommand: AsyncParsableCommand {
         let configuration = try global.configuration(opening: place, creating: true)
         let scratch = try GatewayScratch(logger: logger)
         defer { scratch.remove() }
-        let options = Gateway.Options(directory: scratch.path, readsWithoutToken: true, upstream: upstream)
-        try await Interrupt.cancelling(within: .seconds(9)) { [logger] in
+        var options = Gateway.Options(directory: scratch.path, anonymousModels: opened, upstream: upstream)
+        options.isOnLoopback = true
+        try await Interrupt.cancelling(within: .seconds(9)) { [logger, options] in
             let node = try await place.open(configuration, logger: logger)
             do {
                 try await Self.serve(node, at: address, options, logger: logger)
@@ -71,19 +78,20 @@ struct GatewayCommand: AsyncParsableCommand {
         }
     }
 
+    /// `HOST:PORT` of a gateway, from an address that may lack the port.
+    static func address(_ text: String, portZero: Bool) throws(Failure) -> String {
+        let host = text.trimmingPrefix("http://")
+        return try Endpoint.check(
+            host.contains(":") && !host.hasSuffix("]") ? text : text + ":7080", portZero: portZero)
+    }
+
     private func makeUpstream() throws -> Upstream? {
         guard let url = upstream else {
             if upstreamAllow.isEmpty, upstreamRefresh == nil { return nil }
             throw Failure.usage("--upstream-allow and --upstream-refresh need --upstream URL.")
         }
         var upstream = try Upstream(url: url, for: global)
-        upstream.allowedNames = upstreamAllow.flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map(String.init)
-        // An empty variable in a script must not open the gateway to every name.
-        guard upstream.allowedNames.count >= upstreamAllow.count,
-            upstream.allowedNames.allSatisfy({
-                $0.utf8.allSatisfy { $0.isLetterOrDigit || "._-/*".utf8.contains($0) } && !$0.hasSuffix("/")
-            })
-        else { throw Failure.usage("--upstream-allow takes a name or a pattern with '*', such as 'meta-llama/*'.") }
+        upstream.allowedNames = try Self.patterns(upstreamAllow, of: "--upstream-allow", example: "meta-llama/*")
         if let text = upstreamRefresh {
             guard let seconds = Units.secondsOrSpan(in: text), (0...1e9).contains(seconds) else {
                 throw Failure.usage("--upstream-refresh takes a number of seconds, or a time such as 5m.")
@@ -91,6 +99,19 @@ struct GatewayCommand: AsyncParsableCommand {
             upstream.refreshInterval = .seconds(seconds)
         }
         return upstream
+    }
+
+    /// The patterns of an option, each of whose values may be a list.
+    private static func patterns(_ values: [String], of option: String, example: String) throws(Failure) -> [String] {
+        let lists = values.map { $0.split { $0 == "," || $0.isWhitespace }.map(String.init) }
+        func isPattern(_ text: String) -> Bool {
+            text.utf8.allSatisfy { $0.isLetterOrDigit || "._-/*".utf8.contains($0) } && !text.hasSuffix("/")
+        }
+        // An empty variable in a script must not open the gateway to every name.
+        guard lists.allSatisfy({ !$0.isEmpty && $0.allSatisfy(isPattern) }) else {
+            throw .usage("\(option) takes a name or a pattern with '*', such as '\(example)'.")
+        }
+        return lists.flatMap { $0 }
     }
 
     /// Answers until the task is cancelled, or a local store fails.

@@ -96,7 +96,7 @@ def test_env_sets_a_shell_up(world):
     (file := world.path("token")).write_text(token)
     same(evaluated(site, "hub", "--token-file", file)["HF_TOKEN"], token, "the token of the file is")
     expect(token[20:50] not in site("env", token, status=64).text, "an error repeats the token")
-    same(Local(world)("env", status=64, says="holdfast gateway").output, b"", "a shell would evaluate")
+    same(Local(world)("env", status="failure").output, b"", "without a store, a shell would evaluate")
 
 
 def test_a_node_answers_under_more_names(world):

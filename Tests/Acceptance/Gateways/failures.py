@@ -101,7 +101,7 @@ def test_downloads_outlive_their_node_and_an_outage_is_no_404(world):
     # Whether these names exist, or where they point, only a quorum knows.
     paths = ["/api/models", "/api/models/org/small", "/api/models/org/small/refs", "/api/models/org/absent",
              "/org/small/resolve/main/config.json", "/org/small/resolve/2/config.json",
-             "/models?list-type=2&prefix=org/", "/models/org/small@latest/config.json", "/models/org/absent@1/x",
+             "/models?list-type=2&prefix=org/", "/models/org/small@1/config.json", "/models/org/absent@1/x",
              "/v2/org/small/manifests/latest", "/v2/org/small/tags/list", "/v2/org/absent/manifests/1"]
 
     def is_an_outage(door, path):

@@ -89,7 +89,7 @@ def test_a_tag_moves_by_deleting_it_and_making_it_again(world):
     for name in ("org/m", "ORG/m"):
         assert b"org/m@best-0.hub.2/" in door.get(f"/models?list-type=2&prefix={name}@best/", status=404).body
         site("model", "show", f"{name}@best", status="failure", says="Name its new version: org/m@best-0.hub.2")
-    assert b"<KeyCount>0<" in door.get("/models?list-type=2&prefix=org/m@bes/").body
+    door.get("/models?list-type=2&prefix=org/m@bes/", status=404)
     for earlier in ("best", "best-0.hub.1"):
         site("model", "undelete", f"org/m@{earlier}", status=2, says="already know org/m@best-0.hub.2 as best")
     door.request("DELETE", "/api/repos/delete", {"name": "org/m"})

@@ -58,11 +58,13 @@ def test_pages_give_the_same_as_sorting_everything(world):
                           ("limit=2&search=-2", ["m-2", "m/x-2"])]:
         same(pages(door, f"/api/models?{query}", lambda page: [model["id"] for model in page]), sorted(wanted), query)
 
-    keys = [f"{name}@{word}/f" for name in models for word in (tags if name == "m" else ("1", "latest"))]
+    versions = {"1", *words} - {"10"}
+    keys = [f"{name}@{word}/f" for name in models for word in (versions if name == "m" else ["1"])]
 
     def check(prefix, delimiter, after="", **form):
         def shown(key): return prefix + "".join(key[len(prefix):].partition(delimiter)[:2]) if delimiter else key
-        wanted = sorted({shown(key) for key in keys if key.startswith(prefix) and key > after} - {after})
+        start = prefix + "/" * bool(re.search("@.", prefix))
+        wanted = sorted({shown(key) for key in keys if key.startswith(start) and key > after} - {after})
         form |= {"start-after" if "list-type" in form else "marker": after} if after else {}
         same(listing(door, prefix=prefix, delimiter=delimiter, **form), wanted, (prefix, delimiter, form))
     check("", "")

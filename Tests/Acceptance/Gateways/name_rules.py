@@ -14,6 +14,7 @@ from harness.fake_hub import FakeHub
 from harness.hub_commits import commit, inline
 
 from .names import gateway, image, load, quoted
+from .s3_door import latest_folder
 
 UPSTREAM_REVISIONS = ("main", "main", "refs/pr/1", "refs/pr/2", "step1000")
 
@@ -167,8 +168,9 @@ class Run:
         asked = [seen.path for seen in self.hub.seen if seen.name.lower() == each.name.lower()]
         expect(not (each.is_pushed and asked), f"the pushed name has gone upstream: {asked}")
         latest = refs.get("main")
-        found = self.door.get(f"/models/{name}@latest/config.json", status=200 if latest else 404)
-        expect(not latest or found.body == latest["config.json"], f"S3 has another {name}@latest")
+        folder = latest_folder(self.door, name)
+        same(folder and self.door.get(f"/models/{folder}config.json").body, latest and latest["config.json"],
+             f"for S3, {name}@latest has")
         if not is_touched:
             return
         others = sorted(refs.keys() - {"main"})

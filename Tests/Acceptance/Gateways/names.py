@@ -15,6 +15,7 @@ from harness.pairs import await_standby, follow, pause_link
 from harness.sites import Local
 
 from .oci_door import unpacked
+from .s3_door import latest_folder
 
 NAME = "org/m"
 BOTH_ORDERS = pytest.mark.parametrize("first, second", [("gpt2", "maker/gpt2"), ("maker/gpt2", "gpt2")],
@@ -56,7 +57,7 @@ def followed(store, name):
 
 def means(door, name, files):
     """The name has these files at all doors, for the command line, and for a follower."""
-    objects = {path: door.get(f"/models/{name}@latest/{path}").body for path in files}
+    objects = {path: door.get(f"/models/{latest_folder(door, name)}{path}").body for path in files}
     for reader, found in {"the Hub": load(door, name), "S3": objects, "OCI": image(door, name.lower()),
                           "a pull": door.store.pull(name), "a follower": followed(door.store, name)}.items():
         same(found, files, f"for {reader}, {name} is")
@@ -72,7 +73,7 @@ def test_only_what_main_has_named_becomes_latest(world):
     same(load(door, NAME, "step1000"), others["step1000"], "the branch has")
     site("model", "pull", NAME, world.path("pulled"), status="failure")
     door.get(f"/v2/{NAME}/manifests/latest", status=404)
-    door.get(f"/models/{NAME}@latest/config.json", status=404)
+    same(latest_folder(door, NAME), None, "for S3, latest is")
     imports(site, hub, NAME)
     same(load(door, NAME, "refs/pr/7"), others["refs/pr/7"], "the pull request has")
     same(load(door, NAME, commits["pinned"]), others["pinned"], "the pin has")

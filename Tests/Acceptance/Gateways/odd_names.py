@@ -14,6 +14,7 @@ from harness.small_models import folder
 from harness.waits import eventually, until
 
 from .names import BOTH_ORDERS, NAME, gateway, imports, load, means, model, quoted, with_two_names
+from .s3_door import latest_folder
 
 
 def test_a_revision_with_two_prefixes_is_none(world):
@@ -141,7 +142,7 @@ def test_a_branch_called_latest_is_not_hidden(world):
         for revision in ("latest", "refs/heads/latest"):
             same(load(door, NAME, revision), branch, f"{revision} is")
         same(load(door, NAME), main, "main is")
-        same(door.get(f"/models/{NAME}@latest/config.json").body, main["config.json"], "for S3, latest has")
+        same(door.get(f"/models/{latest_folder(door, NAME)}config.json").body, main["config.json"], "S3's latest has")
 
 
 def test_an_import_does_not_end_on_an_older_answer_that_is_kept_meanwhile(world):

@@ -7,7 +7,6 @@ import pytest
 from harness.checks import expect, same
 from harness.doors import Gateway, node_door
 from harness.fake_hub import GO_ON, FakeHub
-from harness.hub_commits import commit, inline
 from harness.sites import Local
 from harness.waits import until
 
@@ -162,24 +161,6 @@ def test_a_name_that_looks_like_a_commit_is_no_pin(world):
     door.get(f"/m/resolve/{name}/large")
     site("model", "alias", "set", "m", name, 2)
     door.get(f"/m/resolve/{name}/large", {"Range": "bytes=1000-"}, 412)
-
-
-def test_an_s3_time_proves_nothing_if_the_alias_has_named_two_versions_of_that_second(world):
-    door = node_door(site := world.site())
-
-    def has_twins():
-        name = f"m{next(world.numbers)}"
-        for content in (b"AA", b"BB"):
-            commit(door, name, inline("f", content))
-        times = {door.get(f"/models/{name}@{version}/f").headers["Last-Modified"] for version in (1, 2)}
-        return len(times) == 1 and (name, *times)
-
-    name, time = until("two versions had one second", has_twins, 60)
-    resume = {"Range": "bytes=1-", "If-Unmodified-Since": time}
-    for version, statuses in ((2, (206, 304)), (1, (412, 200))):
-        site("model", "alias", "set", name, "prod", version)
-        for headers, status in zip((resume, {"If-Modified-Since": time}), statuses, strict=True):
-            door.get(f"/models/{name}@prod/f", headers, status)
 
 
 def test_a_short_file_does_not_pass_for_the_first_part_of_a_longer_one(world):

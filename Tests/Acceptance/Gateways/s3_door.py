@@ -4,6 +4,7 @@ import hashlib
 import hmac
 import json
 import os
+import re
 import time
 import urllib.parse
 import xml.etree.ElementTree as xml
@@ -40,6 +41,12 @@ def listing(door, **query):
             query["marker"] = page.findtext("{*}NextMarker")
 
 
+def latest_folder(door, name):
+    """The `NAME@VERSION/` that S3 names in place of `latest`, or None."""
+    found = re.search(r"Name its version: ([^<]+)", door.get(f"/models/{name}@latest/x", status=404).body.decode())
+    return found and found[1]
+
+
 def sign(door, path, age=0, life=None, secret=None, access=None):
     """The path and the headers of a signed GET. With `life`, the path is a signed link."""
     access = access or door.environment["AWS_ACCESS_KEY_ID"]
@@ -59,27 +66,36 @@ def sign(door, path, age=0, life=None, secret=None, access=None):
 
 
 def test_s3_lists_and_reads_as_s3_does(world):
-    """Keys come in byte order with any prefix, delimiter and page size. Ranges and conditions hold."""
+    """Keys come in byte order with any prefix, delimiter and page size. Ranges and conditions hold.
+
+    Only versions have keys, and a prefix that ends in a version means only that version.
+    """
     store = Local(world)
-    versions = {"m@1": ODD, "m@10": {"x": b"ten"}, "m/n@1": {"y": b"y"}, "m-n@1": {"z": b"z"}}
+    versions = {"m@1": ODD, "m@10": {"x": b"ten"}, "m/n@1": {"y": b"y"}, "m-n@1": {"z": b"z"},
+                "o/n@v1": {"w": b"w"}}
     for version, content in versions.items():
         store.publish(version, content=content)
     store("model", "alias", "set", "m", "prod", "1")
-    versions |= {"m@prod": ODD, "m@latest": versions["m@10"], "m/n@latest": {"y": b""}, "m-n@latest": {"z": b""}}
     keys = [f"{version}/{path}" for version, content in versions.items() for path in content]
     door = Gateway(store)
-    for prefix in ("", "m", "m/", "m@", "m@1", "m@1/", "m@1/a", "m@prod/a/", "m@2/", "no such@", "m@1/empty/"):
-        for delimiter in ("", "/", "/a"):
+    for prefix in ("", "m", "m/", "m@", "m@1", "m@1/", "m@1/a", "m@1/a/", "m@1/empty/"):
+        start = "m@1/" if prefix == "m@1" else prefix
+        for delimiter in ("", "/", "/a", "@"):
             def shown(key, prefix=prefix, delimiter=delimiter):
                 rest = key[len(prefix):]
                 return prefix + "".join(rest.partition(delimiter)[:2]) if delimiter else key
-            wanted = sorted({shown(key) for key in keys if key.startswith(prefix)}, key=str.encode)
+            wanted = sorted({shown(key) for key in keys if key.startswith(start)}, key=str.encode)
             for form in ({}, {"max-keys": 4}, {"list-type": 2, "max-keys": 3}):
                 same(listing(door, prefix=prefix, delimiter=delimiter, **form), wanted, (prefix, delimiter, form))
     same(listing(door, prefix="m@1/", **{"list-type": 2, "start-after": "m@1/a/c/d", "encoding-type": "url"}),
          ["m@1/empty", quote("m@1/é/\u0301ü=@.json", "/@")], "the encoded keys behind a key")
     same(listing(door, **{"max-keys": 0}), [], "a page of no keys")
-    same(listing(door, prefix="\x01]]>"), [], "the keys with a prefix that XML cannot hold")
+    same(listing(door, prefix="m@1/\x01]]>"), [], "the keys with a prefix that XML cannot hold")
+    for prefix in ("m@2/", "m@2", "m@0", "o/n@v", "n@1/", "n@", "n", "m/n/", "no such@", "no such@1/"):
+        same(code(door.get(f"/models?list-type=2&prefix={quote(prefix)}", status=404)), "NoSuchKey", prefix)
+    for word, version in (("prod", b"m@1/"), ("latest", b"m@10/")):
+        for path in (f"/m@{word}/x", f"/m@{word}/a-b", f"?prefix=m@{word}", f"?prefix=m@{word}/a/"):
+            expect(version in door.get(f"/models{path}", status=404).body, f"{path} does not name its version")
     for query in ("max-keys=-1", "max-keys=x", "encoding-type=x", "list-type=2&continuation-token=%21"):
         same(code(door.get(f"/models?{query}", status=400)), "InvalidArgument", query)
 
@@ -97,10 +113,7 @@ def test_s3_lists_and_reads_as_s3_does(world):
                             ({"If-Modified-Since": date, "If-Match": '"0"'}, 412),
                             ({"If-Modified-Since": date, "If-None-Match": '"0"'}, 200)]:
         door.get("/models/m@10/x", headers, status)
-    door.get("/models/m@latest/x", {"If-Modified-Since": future})  # An alias may have moved to an older version.
-    latest = door.request("HEAD", "/models/m@latest/x").headers["Last-Modified"]
-    for path, since, status in [("m@latest", latest, 206), ("m@latest", future, 412), ("m@10", future, 206)]:
-        door.get(f"/models/{path}/x", {"If-Unmodified-Since": since, "Range": "bytes=1-"}, status)
+    door.get("/models/m@10/x", {"If-Unmodified-Since": future, "Range": "bytes=1-"}, 206)
     same(door.get(f"{door.url}/models/m%4010/x", {"Range": "bytes=1-"}, 206).body, b"en", "a range by a whole URL")
     same(door.get("/models/m@10/x?partNumber=1", status=206).headers["Content-Range"], "bytes 0-2/3", "the only part")
     named = door.get("/models/m@10/x?response-content-disposition=attachment%0D%0AX-Other:%201").headers
@@ -140,7 +153,7 @@ def test_s3_signatures_give_the_rights_of_their_token(world):
         hidden, missing = (door.get(*sign(door, f"/models/{name}@1/x", **keys), 404) for name in ("secret/m", "team/n"))
         same(hidden.body, missing.body, "the answer for a hidden model")
         listed = xml.fromstring(door.get(*sign(door, "/models", **keys)).body).findall(".//{*}Key")
-        same([key.text for key in listed], ["team/m@1/x", "team/m@latest/x"], "the keys of a limited token")
+        same([key.text for key in listed], ["team/m@1/x"], "the keys of a limited token")
     same(code(node.acting(None).get(path, status=403)), "AccessDenied", "no signature")
     same(code(node.get(*sign(node, path, access="AKIAFOREIGN"), 403)), "InvalidAccessKeyId", "a foreign key at a node")
     gateway.get(*sign(gateway, "/models/secret/m@1/x", access="AKIAFOREIGN", age=1200))
@@ -174,9 +187,9 @@ CLIENTS = """
         assert "only for reading" in str(error), error
 
     files = s3fs.S3FileSystem()
-    assert files.ls("models/Org") == ["models/Org/m@1", "models/Org/m@latest"]
+    assert files.ls("models/Org") == ["models/Org/m@1"]
     assert files.isdir("models/Org/m@1/a") and not files.exists("models/Org/m@2")
-    with files.open("models/Org/m@latest/w.safetensors", block_size=1000) as file:
+    with files.open("models/Org/m@1/w.safetensors", block_size=1000) as file:
         file.seek(4_194_000)
         assert file.read(1000) == weights[4_194_000:4_195_000]
 """

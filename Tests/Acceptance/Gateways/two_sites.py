@@ -166,13 +166,13 @@ def test_ranges_mix_no_files_when_the_primary_fails(world, how):
     pause_link(standby)
     primary("model", "alias", "set", "team/m", "prod", 2)
     primary.publish("team/m@3", content={"w": b"top"})
-    paths = ["/team/m/resolve/main/w", "/team/m/resolve/prod/w", "/models/team/m@latest/w", "/models/team/m@prod/w"]
-    same([door.get(path, {"Range": "bytes=0-0"}, 206).body for path in paths], [b"t", b"n"] * 2, "the files begin with")
+    paths = ["/team/m/resolve/main/w", "/team/m/resolve/prod/w"]
+    same([door.get(path, {"Range": "bytes=0-0"}, 206).body for path in paths], [b"t", b"n"], "the files begin with")
     primary.kill_all()
     if how == "failover":
         standby("site", "promote", "--force", "--accept-loss", "unknown")
         eventually("the gateway reached the new primary", lambda: door.get("/api/whoami-v2", status=None).status == 200)
-    for path, content in zip(paths, [b"new", b"old"] * 2, strict=True):
+    for path, content in zip(paths, [b"new", b"old"], strict=True):
         for span in ("1-1", "0-1", "-1"):
             door.get(path, {"Range": f"bytes={span}"}, 412)
         same((whole := door.get(path)).body, content, "a new download has")
@@ -182,7 +182,7 @@ def test_ranges_mix_no_files_when_the_primary_fails(world, how):
 def test_ranges_mix_no_files_when_the_primary_comes_back(world):
     """For some seconds, the gateway still asks as it would ask a standby."""
     primary, _, door = lagging(world, {"w": b"old"}, {"w": b"new"})
-    paths = "/team/m/resolve/main/w", "/models/team/m@latest/w"
+    paths = "/team/m/resolve/main/w", "/team/m/resolve/latest/w"
     primary.kill_all()
     same([door.get(path, {"Range": "bytes=0-0"}, 206).body for path in paths], [b"o"] * 2, "the files begin with")
     primary.start_all()
@@ -219,8 +219,7 @@ def test_a_standby_goes_on_giving_ranges_after_ordinary_changes(world):
         primary("model", "alias", "set", "team/m", "prod", version)
         await_standby(primary, standby)
         for door in doors:
-            for path in ("/team/m/resolve/prod/w", "/models/team/m@prod/w"):
-                same(door.get(path, {"Range": "bytes=1-1"}, 206).body, b"%d" % version, "the range has")
+            same(door.get("/team/m/resolve/prod/w", {"Range": "bytes=1-1"}, 206).body, b"%d" % version, "the range has")
 
 
 def test_a_sync_in_an_outage_deletes_no_files(world):

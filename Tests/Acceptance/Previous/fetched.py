@@ -15,7 +15,7 @@ def read(door, name, revision="main"): return door.get(f"/{name}/resolve/{revisi
 
 def write_in_every_way(site, hub, org):
     """The older member must be able to apply each of these."""
-    door = Gateway(site, "--upstream", hub.url).acting(site.token)
+    door = Gateway(site, "--upstream", hub.url, "--upstream-allow", f"{org}/*").acting(site.token)
     commit(door, f"{org}/old", inline("f", b"1"))
     door.request("POST", f"/api/models/{org}/old/tag/main", {"tag": "v1"})
     door.request("POST", f"/api/models/{org}/old/branch/dev", {})
@@ -24,6 +24,9 @@ def write_in_every_way(site, hub, org):
     for name in ("kept", "gone"):
         hub.commit(f"{org}/{name}", {"f": name.encode(), "g": b"not fetched"})
         same(read(door, f"{org}/{name}"), name.encode(), "the fetched file is")
+    door = Gateway(site, "--upstream", hub.url, is_open=False).acting(site.token)
+    hub.commit(f"{org}/next", {"f": b"a stranger's"})
+    door.get(f"/{org}/next/resolve/main/f", status=404)
     site("model", "delete", f"{org}/gone")
 
 
@@ -34,7 +37,7 @@ def test_names_that_the_older_release_has_made_stay_readable(world):
     with previous(world) as old:
         site = old.site(3)
         await_features(site)
-        fetcher = Gateway(site, "--upstream", hub.url).acting(site.token)
+        fetcher = Gateway(site, "--upstream", hub.url, is_open=False).acting(site.token)
         # A gateway answers 504 while a slow fetch goes on.
         for path in ("/org/m/resolve/main/f", "/org/m/resolve/refs%2Fpr%2F7/f"):
             eventually(f"{path} was fetched", lambda path=path: fetcher.get(path, status=None).status == 200)

@@ -35,7 +35,8 @@ function clientLines({name, version}) {
     "OCI": `crane export ${location.host}/${name.toLowerCase()}:${version} model.tar`,
   }).map(([client, line]) => [el("small", {}, client),
     el("div.line", {}, el("code", {}, line), el("button.copy", {"aria-label": `Copy the line for ${client}`}, "Copy"))]),
-  el("small", {}, "For a node's token and certificate, first run ", el("code", {}, 'eval "$(holdfast env hub)"'),
+  el("small", {}, "For your token, first run ",
+    el("code", {}, `eval "$(holdfast env hub${location.protocol === "http:" ? " --gateway " + location.host : ""})"`),
     ", and for S3 the same with ", el("code", {}, "s3"),
     ". An OCI client must also log in, as any user with the token as the password."))];
 }
