@@ -12,6 +12,17 @@ extension Endpoint {
         get async { (try? await Listener.resolve(self))?.isLoopback ?? false }
     }
 
+    /// Whether the host is a name by which other machines may know this one: no IP address, and not `localhost`.
+    var isMachineName: Bool {
+        let labels = host.lowercased().split(separator: ".")
+        let isLocal = labels.contains("localhost") || labels == ["ip6-localhost"] || labels == ["ip6-loopback"]
+        return !isLocal && (try? SocketAddress(ipAddress: host, port: port)) == nil
+    }
+
+    /// Whether only processes of this machine can reach a node that listens at the address. Debian and Ubuntu map a
+    /// machine's own name to 127.0.1.1, but that name means something else everywhere else.
+    package var isPrivateToMachine: Bool { get async { isMachineName ? false : await isLoopback } }
+
     /// Whether this has a host name, and stands for the same IP address and port as `other`.
     package func isHostName(for other: Endpoint) async -> Bool {
         guard (try? SocketAddress(ipAddress: host, port: port)) == nil, let own = try? await Listener.resolve(self)

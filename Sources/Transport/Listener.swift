@@ -40,13 +40,17 @@ package final class Listener: Sendable {
     }
 
     /// Listens on `endpoint`. Without a `clientLoop`, the control loop does that loop's work too. Throws `addressInUse`
-    /// or `bindFailed`.
+    /// or `bindFailed`. If this machine takes its own name for loopback, it listens on all addresses.
     package static func bind(
         _ endpoint: Endpoint, controlLoop: any EventLoop, bulkLoops: [any EventLoop],
         clientLoop: (any EventLoop)? = nil,
         settings: TransportSettings, admit: @escaping Admit
     ) async throws(TransportError) -> Listener {
-        let address = try await resolve(endpoint)
+        var address = try await resolve(endpoint)
+        if address.isLoopback, endpoint.isMachineName {
+            address = try await resolve(
+                Endpoint(host: address.protocol == .inet ? "0.0.0.0" : "::", port: endpoint.port))
+        }
         let core = ListenerCore(controlLoop: controlLoop, settings: settings, admit: admit)
         let clientLoop = clientLoop ?? controlLoop
         do {

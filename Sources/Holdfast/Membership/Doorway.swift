@@ -71,7 +71,7 @@ final class Doorway: Sendable {
     /// disk must be where the others look for it.
     func openForFounder(kept: Endpoint?, isEmpty: Bool = false) async throws(HoldfastError) -> Door {
         var usual = kept ?? Endpoint(host: Self.loopback, port: NodeConfiguration.defaultPort)
-        if try asked(kept: kept)?.first?.isWildcard == true, await usual.isLoopback {
+        if try asked(kept: kept)?.first?.isWildcard == true, await usual.isPrivateToMachine {
             usual.host = await Endpoint.machineHost ?? usual.host
         }
         return door(try await bind(try asked(kept: kept) ?? [usual], mayJoin: isEmpty), host: usual.host)
