@@ -35,7 +35,7 @@ extension EndToEndTests {
                 let lost = try await Program.run(
                     ["key", "get", "a", "--endpoint", standby.endpoints[0]], environment: ["HOLDFAST_TIMEOUT": ""])
                 #expect(lost.status == 69 && lost.error.contains("use --stale"), "\(lost.error)")
-                try await expectComeback(of: token, primary, standby)
+                try await expectRevocationToHold(of: token, primary, standby)
             } catch {
                 primary.abandon()
                 standby.abandon()
@@ -59,7 +59,10 @@ extension EndToEndTests {
             _ = try await primary.run("model", "policy", "set", "m", "--code", "refuse")
             _ = try await primary.run("access", "token", "revoke", "ci")
             try await eventually("the standby has heard") {
-                try await standby.run("site", "status", "--why-not-promote").text.contains("token ci would work again")
+                try await Program.run(
+                    ["key", "get", "a", "--stale", "--endpoint", standby.endpoints[0]],
+                    environment: ["HOLDFAST_TOKEN": token]
+                ).error.contains("was revoked")
             }
             let promotion = try await Program.run(
                 ["site", "promote", "--force", "--accept-loss", "unknown", "--endpoint", standby.endpoints[0]],
@@ -68,19 +71,20 @@ extension EndToEndTests {
             return token
         }
 
-        private func expectComeback(of token: String, _ old: Cluster, _ new: Cluster) async throws {
+        private func expectRevocationToHold(of token: String, _ old: Cluster, _ new: Cluster) async throws {
             let promoted = try await new.run("site", "promote", "--force", "--accept-loss", "unknown").text
-            for words in ["revoked token ci works again", "grants again: put=a*", "policy for 'm'", "cannot know"] {
+            for words in ["policy for 'm'", "cannot know"] {
                 #expect(promoted.contains(words), "\(promoted)")
             }
             let put = ["key", "put", "a", "2", "--endpoint", new.endpoints[0]]
-            #expect(try await Program.run(put, environment: ["HOLDFAST_TOKEN": token]).status == 0)
+            #expect(try await Program.run(put, environment: ["HOLDFAST_TOKEN": token]).error.contains("revoked"))
+            #expect(try await !new.run("access", "role", "list").text.contains("put=a*"))
             try await old.start(1)
             let rejoined = try await old.run("site", "rejoin").text
             for words in ["was revoked", "role team was set to: get=a*", "policy/m"] {
                 #expect(rejoined.contains(words), "\(rejoined)")
             }
-            #expect(try await old.run("site", "orphans", "replay", "--if-unchanged").text.contains("Revoked 1 token"))
+            #expect(try await old.run("site", "orphans", "replay", "--if-unchanged").status == 0)
             #expect(try await old.run("site", "orphans", "drop", "--through", "1").text.contains("still has orphans"))
             #expect(try await old.run("site", "orphans", "drop", "--through", "99999").text.contains("No orphans"))
             #expect(try await Program.run(put, environment: ["HOLDFAST_TOKEN": token]).error.contains("revoked"))

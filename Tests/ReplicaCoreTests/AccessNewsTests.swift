@@ -57,6 +57,22 @@ import Testing
         #expect(try comeback.tokens.isEmpty)
     }
 
+    @Test mutating func `a forced promotion repeats the withdrawals that the standby has heard of`() throws {
+        try pair.sites[1].run(.raiseFeatures(to: FeatureVersion.sixth))
+        try change(.setState(ids[0], .revoked, isLocal: false))
+        try change(.setState(ids[1], .suspended, isLocal: false))
+        // It takes one right, and gives another.
+        try change(.setRole(role([.pull, .alias], ["a/*"])))
+        try hear()
+        #expect(try comeback.tokens.isEmpty && comeback.roles.isEmpty)
+        try pair.sites[1].run(.force(seen: 1))
+        try pair.sites[1].replica.restart()
+        let table = pair.sites[1].replica.applier.access
+        #expect(ids.map { table[$0]?.state } == [.revoked, .suspended, .active])
+        #expect(try table.role("team") == role([.pull], ["a/*"]))
+        #expect(try comeback.tokens.isEmpty && comeback.roles.isEmpty)
+    }
+
     @Test mutating func `a token that the primary has withdrawn cannot promote the standby, nor read there`() throws {
         try change(.setRole(role([.pull, .sites], ["a/*"])))
         try pair.settle()

@@ -71,7 +71,9 @@ extension SiteCommand {
             let needs = "A promotion needs both --force and --accept-loss."
             do {
                 let status = try await global.withStore { store in try await store.siteStatus() }
-                let back = try await global.returningAccess().flatMap { $0.isEmpty ? nil : $0 }.map {
+                let back = try await global.returningAccess().flatMap {
+                    $0.tokens.isEmpty && $0.roles.isEmpty ? nil : $0
+                }.map {
                     "It brings back \(Report.count($0.tokens.count, "withdrawn token")) and grants of \(Report.count($0.roles.count, "role"))."
                 }
                 return .usage(

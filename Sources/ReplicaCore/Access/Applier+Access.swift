@@ -157,7 +157,8 @@ extension Applier {
         return nil
     }
 
-    private mutating func write(_ token: TokenRecord, _ group: inout ApplyGroup) throws(RowError) {
+    /// Stores a token where its kind belongs: in the feed, or only at this site.
+    mutating func write(_ token: TokenRecord, _ group: inout ApplyGroup) throws(RowError) {
         if token.isLocal { return writeLocal(token.id, token, &group) }
         try put(TokenRecord.key(of: token.id), token.encoded()[...], lease: 0, in: .system, &group)
         // A rewind may uncover the local token again.

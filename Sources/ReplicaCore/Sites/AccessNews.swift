@@ -1,8 +1,8 @@
 /// The primary's changes of tokens, roles and policies that the standby lacks, as far as they can take a right away.
 ///
 /// Revisions cross in order, so a revocation may wait for hours behind a model or a paused link. This list overtakes
-/// them with every poll. The standby refuses what the list withdraws, and tells an operator what a forced promotion
-/// brings back. After the promotion, the site takes these tokens again.
+/// them with every poll. The standby refuses what the list withdraws, and a forced promotion repeats these withdrawals.
+/// Before feature version 6, the promotion brings the tokens back, and tells the operator.
 package struct AccessNews: Sendable, Hashable {
     /// The newest value of one system key.
     struct Item: Sendable, Hashable {
@@ -84,35 +84,29 @@ package struct AccessComeback: Sendable, Hashable {
     package init(at state: ReplicatedState, time: UInt64) throws(DecodeError) {
         let news = state.site.accessNews.above(state.site.role == .standby ? state.applied.revision : 0)
         isWhole = news.isWhole
+        var access = state.access
+        if state.site.role == .standby, state.featureVersion >= FeatureVersion.sixth {
+            let repeated = access.withdrawals(in: access.withNews(of: state.site, at: state.applied.revision))
+            for token in repeated.tokens { access.take(.token(token.id, token)) }
+            for role in repeated.roles { access.take(.role(role.name, role)) }
+        }
         for item in news.items {
             switch try AccessTable.Change(key: item.key, value: item.value) {
             case .token(let id, let theirs)?:
                 // The primary forgets only tokens that have ended.
                 let wanted = theirs?.state ?? .revoked
-                guard var token = state.access[id], !token.hasEnded(at: time), token.state != wanted else { continue }
+                guard var token = access[id], !token.hasEnded(at: time), token.state != wanted else { continue }
                 token.state = wanted
                 tokens.append(token)
             case .role(let name, let theirs)?:
                 let kept = theirs.map { Rights($0) } ?? .nothing
-                let lost = (state.access.role(name)?.grants ?? []).flatMap { $0.parts(beyond: kept) }
+                let lost = (access.role(name)?.grants ?? []).flatMap { $0.parts(includedIn: kept, false) }
                 if !lost.isEmpty { roles.append(RoleRecord(name: name, grants: lost)) }
             case .policy(let models, let theirs)?:
-                if state.access.policies[models] != theirs { policies.append(models) }
+                if access.policies[models] != theirs { policies.append(models) }
             default: continue
             }
         }
-    }
-}
-
-extension GrantRecord {
-    /// The parts of this grant that the rights do not wholly include, with at most one pattern each.
-    fileprivate func parts(beyond rights: Rights) -> [GrantRecord] {
-        func lost(_ subject: Verb.Subject, _ pattern: NamePattern) -> [Verb] {
-            verbs.filter { $0.subject == subject && !rights.patterns(of: $0).contains { $0.covers(pattern) } }
-        }
-        let ofModels = models.map { GrantRecord(lost(.models, $0), models: [$0]) }
-        let ofKeys = keys.map { GrantRecord(lost(.keys, $0), keys: [$0]) }
-        return (ofModels + ofKeys + [GrantRecord(lost(.cluster, .all))]).filter { !$0.verbs.isEmpty }
     }
 }
 

@@ -95,7 +95,9 @@ extension Applier {
             let leap = before.role == .standby ? Leaps.Due.overLostWrites : .overOtherHistory
             leapDue = leap
             group.overlay.put(RowKey.leapDue, [leap.rawValue])
+            let heard = access.withNews(of: before, at: state.revision)
             try leapIfDue(&group)
+            if featureVersion >= FeatureVersion.sixth, leapDue == nil { try withdraw(as: heard, &group) }
         }
         return .done(revision: state.revision)
     }

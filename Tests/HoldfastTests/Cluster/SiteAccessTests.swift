@@ -143,7 +143,17 @@ extension ClusterTests.SiteTests {
     @Test func `a revocation reaches the standby, or its promotion lists it (CVE-2020-12797)`() async throws {
         try await withSites { primary, standby, here, there in
             try await here.put("a", "1")
-            for name in ["paused", "behind", "unheard"] { _ = try await here.createToken(name, role: "reader") }
+            var tokens: [String: Token] = [:]
+            for name in ["paused", "behind", "unheard"] {
+                tokens[name] = try await here.createToken(name, role: "reader")
+            }
+            func awaitRefusal(of name: String) async throws {
+                let token = try #require(tokens[name])
+                let client = try await standby.client(as: token)
+                try await eventually("the standby has heard") {
+                    await refusal { _ = try await client.get("a", consistency: .stale) }?.code == .unauthenticated
+                }
+            }
             let token = try await here.createToken("crossed", role: "reader")
             try await reads(standby, as: token)
             let client = try await standby.client(as: token)
@@ -157,17 +167,19 @@ extension ClusterTests.SiteTests {
             _ = try await here.push(try scratch.model("model", seed: 7), as: "m")
             try await eventually("the model is on its way") { try await there.siteStatus().copying != nil }
             try await here.revokeToken("behind")
-            try await eventually("the standby has heard") { try await there.returningAccess().tokens.count == 1 }
+            try await awaitRefusal(of: "behind")
             try await there.pauseSite(true)
             try await here.revokeToken("paused")
-            try await eventually("the standby has heard") { try await there.returningAccess().tokens.count == 2 }
+            try await awaitRefusal(of: "paused")
 
             try await standby.stop(1)
             try await here.revokeToken("unheard")
             try await primary.stop(1)
             try await standby.start()
             let back = try await there.promoteSite(acceptingLossOf: nil)
-            #expect(back.tokens.map(\.name).sorted() == ["behind", "paused"])
+            #expect(back.isEmpty)
+            let ended = try await there.tokens().filter { $0.state == .revoked }.map(\.name)
+            #expect(ended.sorted() == ["behind", "crossed", "paused"])
             try await primary.start()
             let old = try primary.store(1)
             try await eventually("the old primary is fenced") { try await old.siteStatus().role == .fenced }
