@@ -4,6 +4,20 @@ package import ReplicaCore
 
 /// What a restore reads.
 package struct RestorePlan: Codable, Sendable {
+    /// What the same cluster has saved after the base. A restore reads only the revocations from it.
+    package struct Later: Codable, Sendable {
+        /// A piece of the archive, and its last revision.
+        package struct Piece: Codable, Sendable {
+            package var name: String
+            package var through: UInt64
+        }
+
+        /// The newest backups, newest first. The others stand in if the first one is damaged.
+        package var backups: [BackupManifest]
+        /// In the order of their revisions.
+        package var pieces: [Piece]
+    }
+
     package var base: BackupManifest
     /// Backups that may have the versions that the base lacks.
     package var donors: [BackupManifest] = []
@@ -27,6 +41,8 @@ package struct RestorePlan: Codable, Sendable {
     var hasLaterWrites: Bool?
     /// A backup that the base's archive does not reach, if the caller wants the newest moment.
     package var newerBackup: String?
+    /// Nil in the plan of a snapshot file.
+    package var later: Later?
 
     /// Exactly one backup.
     package init(_ base: BackupManifest) { self.base = base }
@@ -58,6 +74,7 @@ package struct RestorePlan: Codable, Sendable {
             base = reaches == true ? sound ?? newest : newest
         }
         givenUpAbove = catalog.givenUp(base.revision, in: base.timeline)
+        later = catalog.later(than: base)
         guard point.backup == nil || point.hasMoment else { return }
         try followArchive(in: catalog)
         let own = catalog.backups(of: base.timeline.owner)
@@ -155,6 +172,19 @@ package struct RestorePlan: Codable, Sendable {
 }
 
 extension Catalog {
+    /// What the owner of a backup has saved since, at either site.
+    fileprivate func later(than base: BackupManifest) -> RestorePlan.Later {
+        let own = backups(of: base.timeline.owner)
+        let marked = marks.values.map(\.timeline).filter { $0.owner == base.timeline.owner }
+        let timelines = Set((own.map(\.timeline) + marked).map(\.name))
+        let later = pieces.filter { timelines.contains($0.timeline) && $0.through > base.revision }
+        return RestorePlan.Later(
+            backups: own.filter(base.precedes).suffix(3).reversed(),
+            pieces: later.sorted { ($0.through, $0.after) < ($1.through, $1.after) }.map {
+                .init(name: $0.copy.name, through: $0.through)
+            })
+    }
+
     /// The fitting backups of the cluster that a caller can only mean, oldest first; one at least.
     package func candidates(
         owner: Lineage?, where fits: (BackupManifest) -> Bool = { _ in true }

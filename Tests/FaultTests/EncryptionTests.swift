@@ -89,6 +89,38 @@ extension FaultTests {
             #expect(log.contains("locked") && !log.contains("missing") && !log.contains("disappeared"), "\(log)")
         }
 
+        @Test func `an encrypted cluster gives its data to no directory without encryption`() async throws {
+            let disk = try SmallDisk(mebibytes: 256, features: "encrypt")
+            let (data, plain, file) = (disk.path + "/data", keys.path + "/plain", keys.path + "/saved.hfs")
+            let node = try RunningProgram(
+                ["serve", "--data", data, "--listen", "127.0.0.1:0", "--encrypt"], environment: environment)
+            defer { node.signal(SIGKILL) }
+            let ready = try await node.line("the node is ready") { $0.hasPrefix("ready") }
+            let place = String(ready.split(separator: "=").last ?? "")
+            let token = try String(contentsOfFile: data + "/admin.token", encoding: .utf8).filter { !$0.isWhitespace }
+            let refusal = "would hold all of it in plain"
+            try await run("serve", "--data", plain, "--join", place, "--join-token", token, status: 64, says: refusal)
+            try await run(
+                "serve", "--data", plain, "--join", place, "--join-token", token, "--spare", status: 64, says: refusal)
+            try await run(
+                "node", "format", "--data", plain, "--join", place, "--join-token", token, status: 64, says: refusal)
+            try await run("snapshot", "save", file, "--local", data)
+            try await run("snapshot", "restore", file, "--data", plain, status: 64, says: refusal)
+            #expect(!FileManager.default.fileExists(atPath: plain))
+            try await run("snapshot", "restore", file, "--data", plain, "--allow-unencrypted")
+            try await run("node", "unlock", "--encrypt", "--data", disk.path + "/second")
+            try await run("node", "format", "--data", disk.path + "/second", "--join", place, "--join-token", token)
+        }
+
+        @Test func `the program makes no key on the disk that the key protects`() async throws {
+            let disk = try SmallDisk(mebibytes: 32, features: "encrypt")
+            let outcome = try await Program.run(
+                ["node", "unlock", "--encrypt", "--data", disk.path + "/data"],
+                environment: ["XDG_CONFIG_HOME": disk.path + "/settings"])
+            #expect(outcome.status == 64 && outcome.error.contains("--key-file"), "\(outcome.error)")
+            #expect(try tree(disk.path).isEmpty)
+        }
+
         @Test func `where nothing can be encrypted, the node says what to do and stores nothing`() async throws {
             let disk = try SmallDisk(mebibytes: 32)
             let data = disk.path + "/data"

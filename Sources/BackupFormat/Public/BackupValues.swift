@@ -345,6 +345,8 @@ public struct RestoreOptions: Sendable {
     public var cluster: String?
     /// Whether to restore the rest if the repository lacks something.
     public var allowsMissing = false
+    /// Whether a directory that is not encrypted may take the backup of an encrypted cluster.
+    public var allowUnencrypted = false
     /// Fetches only the models, for a node that will join the restored cluster.
     public var isForJoining = false
     /// How the models lie in the new directory. A backup from before feature version 4 is restored raw.

@@ -379,6 +379,11 @@ extension NodeConfiguration {
             if let truth = value as? Bool { settings[name] = String(truth) }
         }
         if case .member(let directory) = kind { settings["data"] = directory }
+        switch kind {
+        case .member(let directory), .local(let directory):
+            settings["encrypt"] = String(DiskEncryption.isEncrypted(directory))
+        case .client: break
+        }
         settings["listen"] = listen
         settings["chunkForm"] = chunkForm.description
         return settings

@@ -12,6 +12,7 @@ internal import Synchronization
 /// Invariants:
 /// 1. Every byte is checked against a hash that the sealed manifest leads to, and the rows end with the recorded chain hash.
 /// 2. Unless the caller allows it, no directory comes of a restore that lacks something.
+/// 3. A token that the repository knows as revoked stays revoked, whatever moment is restored.
 struct Restoration: Sendable {
     let plan: RestorePlan
     let reader: any BackupReader
@@ -41,6 +42,8 @@ struct Restoration: Sendable {
             members: [.init(node: options.node, endpoint: options.endpoint)], nowMilliseconds: WallClock.milliseconds)
         if isDrill { request.reserveBytes = 0 }
         let contents = try await contents()
+        let wasEncrypted = contents.nodes.values.contains { $0["encrypt"] == "true" }
+        try DiskEncryption.require(for: path, isNeeded: wasEncrypted && !options.allowUnencrypted && !isDrill)
         let directory = try await threads.run { [request] in
             try request.validate()
             if let url = options.bucket?.url { _ = try ChunkBucket.address(url) }
@@ -54,6 +57,8 @@ struct Restoration: Sendable {
             revision: plan.base.revision, hash: plan.base.hash.hex, lastWriteMilliseconds: plan.base.lastWrite,
             shortfall: plan.shortfall, isProtected: plan.claim != nil && plan.isClaimPartial != true)
         var damagedDeleted: [String] = []
+        let keepsRevocations = !isDrill && !options.isForJoining
+        let later = keepsRevocations ? try await accessOfLaterBackup(in: directory) : nil
         let found = try await withRows(of: contents, in: directory) { (rows) throws(HoldfastError) in
             let (versions, withoutLists) = try await threads.run {
                 let all = try BackupDraft.versions(at: AppliedState(loading: rows), rows: rows)
@@ -61,6 +66,12 @@ struct Restoration: Sendable {
                 return (all.map(\.0), Set(lacking.map(\.0.upload)))
             }
             let wanted = try await chunks(of: versions, contents, &result, damagedDeleted: &damagedDeleted)
+            let restored: Access = try await threads.run {
+                let state = try AppliedState(loading: rows)
+                return (try AccessTable(at: ReadPoint(state), rows: rows), state.revision)
+            }
+            let access = restored.table
+            let latest = keepsRevocations ? try await latestAccess(from: later ?? restored) : (access, true)
             return try await threads.run {
                 // The archive lacks the list of a version that was freed at once. Without it, the node would delete the chunks.
                 let lists = wanted.filter { withoutLists.contains($0.version.upload) }.map {
@@ -74,8 +85,9 @@ struct Restoration: Sendable {
                 let time = try FeedReader.time(of: head.state.revision, rows: rows) ?? 0
                 var batch = WriteBatch()
                 try NewLineage.begin(lineage, member: options.node, leaps: true, rows: rows, into: &batch)
-                let access = try AccessTable(at: ReadPoint(head.state), rows: rows)
-                if let id = secret.flatMap({ TokenID($0.administratorToken.id) }), access[id]?.state == .revoked {
+                if let id = secret.flatMap({ TokenID($0.administratorToken.id) }),
+                    access[id]?.state == .revoked || latest.0[id]?.state == .revoked
+                {
                     throw HoldfastError(
                         .preconditionFailed, "This secret gives an admin token that was revoked. Use a new secret.")
                 }
@@ -84,9 +96,14 @@ struct Restoration: Sendable {
                     (label: "\($0.name)@\($0.version)", revision: $0.publishedRevision)
                 }
                 try rows.write(batch)
+                // Keeps (3).
+                var applier = try Applier(loading: rows)
+                try rows.write(
+                    try applier.withdraw(as: latest.0, at: WallClock.milliseconds, rows: rows, SHA256.digest))
                 try rows.flush()
                 return (
-                    head: head, wanted: wanted, published: published, time: time, path: rows.path,
+                    hasAllRevocations: latest.1, head: head, wanted: wanted, published: published, time: time,
+                    path: rows.path,
                     bucket: try BucketRecord.read(from: rows)?.url
                 )
             }
@@ -94,6 +111,9 @@ struct Restoration: Sendable {
         (result.revision, result.hash) = (found.head.state.revision, found.head.state.feedHash.hex)
         result.lastWriteMilliseconds = found.time
         (result.warning, result.bucket) = (plan.warning(at: result.revision), found.bucket)
+        if !found.hasAllRevocations {
+            result.warning = result.warning.map { "\($0) \(Self.unreadRevocations)" } ?? Self.unreadRevocations
+        }
         // An older build can open a directory from before feature version 4, but never meets that of a drill.
         let packs = options.chunkForm == .packed && (isDrill || found.head.featureVersion >= FeatureVersion.fourth)
         if home != nil, !options.allowsMissing { try Self.requireNoOtherBucket(result) }

@@ -45,6 +45,9 @@ extension FirstStart {
     /// Tokens stop working after about 25 new authorities, so a restart loop must not remove joins for ever.
     private static let lostJoinsMax = 5
 
+    /// By this name in its certificate, a waiting node says that its directory is encrypted.
+    private static let encryptedHostName = "encrypted.invalid"
+
     /// The secret in `secretFile`; nil if there is no such setting, or the file was deleted.
     func readSecret() async throws(HoldfastError) -> FoundingSecret? {
         guard let path = configuration.secretFile else { return nil }
@@ -74,7 +77,9 @@ extension FirstStart {
             let preparation = try await onDisk { try Preparation(at: directory, endpoint: own, join: []) }
             defer { preparation.end() }
             // Only now may the others count on this node. A refused directory may hold a part of a restore.
-            try doorway.showPlaceholder(signedBy: secret.authority, hosts: [secret.bootstrap(of: first).hostName])
+            let marks = DiskEncryption.isEncrypted(directory) ? [Self.encryptedHostName] : []
+            try doorway.showPlaceholder(
+                signedBy: secret.authority, hosts: [secret.bootstrap(of: first).hostName] + marks)
             if let node = try await awaitPlace(of: door.address, among: first, secret) {
                 try await onDisk {
                     var request = FormatRequest(
@@ -164,13 +169,16 @@ extension FirstStart {
             let other = member.endpoint
             let chain = await doorway.probe.look(at: other, patience: .seconds(5)).chain
             switch Sight(chain, authority: secret.authority.publicKey, bootstrap: bootstrap) {
-            case .founding: empty.append(member)
+            case .founding:
+                try requireEncryption(chain?.first?.firstRange(of: Self.encryptedHostName.utf8) != nil)
+                empty.append(member)
             case .begun:
                 // Without `met`, it has just left the secret's authority. The next look shows that.
                 guard let report = try await report(of: other, secret), let met = report.met else {
                     missing.append(other)
                     continue
                 }
+                try requireEncryption(report.isEncrypted == true)
                 known.formUnion(met + report.removed)
                 // IDs come from the places in `join`. If that cluster had another list, its IDs mean other nodes.
                 guard report.bootstrap == bootstrap,

@@ -110,6 +110,7 @@ struct FirstStart: Sendable {
                 .incompatible,
                 "The cluster runs a newer release than this node. Install the release that the others run.")
         }
+        try requireEncryption(report.isEncrypted == true)
         // The lowest port, so that a member with an empty disk comes to its old address and is noticed. The member
         // that is replaced comes last, because the name of a lost machine may be gone as well.
         let others = report.addresses.filter { $0.node != configuration.replace } + report.addresses
@@ -119,7 +120,9 @@ struct FirstStart: Sendable {
         let replaced = report.addresses.first { $0.node == configuration.replace }?.endpoint
         let door = try await doorway.open(beside: member, kept: (note?.endpoint ?? replaced).flatMap { Endpoint($0) })
         do throws(HoldfastError) {
-            guard await door.address.isLoopback == member.isLoopback else {
+            let (isOwnHidden, isOtherHidden) = (await door.address.isPrivateToMachine, await member.isPrivateToMachine)
+            let (isOwnHere, isOtherHere) = (await door.address.isLoopback, await member.isLoopback)
+            guard !isOwnHidden || isOtherHere, !isOtherHidden || isOwnHere else {
                 throw HoldfastError(
                     .invalidArgument,
                     "This node would be at \(door.address) and another member is at \(member), but other machines can "
@@ -132,6 +135,11 @@ struct FirstStart: Sendable {
             await door.listener.close()
             throw error
         }
+    }
+
+    /// Refuses a directory that is not encrypted, if that of another member is.
+    func requireEncryption(_ isOtherEncrypted: Bool) throws(HoldfastError) {
+        try DiskEncryption.require(for: directory, isNeeded: isOtherEncrypted && !configuration.allowUnencrypted)
     }
 
     /// Asks for the members until the timeout: all nodes of a new cluster may be started at the same time.

@@ -41,6 +41,8 @@ public struct NodeConfiguration: Sendable {
     public var join: [String] = []
     /// What lets this node join: a token from `Store.createJoinToken`, or an administrator's. Only the first start needs it.
     public var joinToken: Token?
+    /// Whether a node whose directory is not encrypted may join an encrypted cluster, as on a disk under LUKS.
+    public var allowUnencrypted = false
     /// The member whose place a joining node takes.
     public var replace: UInt64?
     /// Whether a joining node becomes a spare: it holds everything, and votes only once it has replaced a lost voter.

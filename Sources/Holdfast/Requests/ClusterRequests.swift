@@ -128,7 +128,8 @@ extension NodeParts {
             siteRole: SiteStatus.Role(now.site.role), leader: now.leadership.leader, readiness: readiness.rawValue,
             isSuspected: suspected.contains(identity.node), spares: spares.isEmpty ? nil : spares,
             met: services.keyring.trust.isShared
-                ? everyone.filter { services.directory.pinnedIncarnation(of: $0) != nil } : nil)
+                ? everyone.filter { services.directory.pinnedIncarnation(of: $0) != nil } : nil,
+            isEncrypted: services.isEncrypted ? true : nil)
     }
 }
 
@@ -189,6 +190,8 @@ struct MembershipReport: Codable, Sendable, Hashable {
     var spares: [UInt64]?
     /// The members that this node has ever met. It is nil once the cluster has its own certificate authority.
     var met: [UInt64]?
+    /// Whether the directory of the node that answers is encrypted; nil if it is not.
+    var isEncrypted: Bool?
 }
 
 extension MembershipReport {

@@ -41,6 +41,9 @@ struct BackupRestore: AsyncParsableCommand {
     @Flag(help: "If data is missing from the repository, restore the rest.")
     var allowMissing = false
 
+    @Flag(help: DiskKey.unencryptedHelp)
+    var allowUnencrypted = false
+
     @Flag(help: "Fetch only the models, for a node that will join the restored one.")
     var forJoining = false
 
@@ -69,7 +72,7 @@ struct BackupRestore: AsyncParsableCommand {
         let point = try moment.point(of: id)
         var options = RestoreOptions(endpoint: try Endpoint.check(listen, portZero: false))
         (options.cluster, options.allowsMissing, options.isForJoining) = (cluster, allowMissing, forJoining)
-        options.bytesPerSecond = limitRate ?? 0
+        (options.bytesPerSecond, options.allowUnencrypted) = (limitRate ?? 0, allowUnencrypted)
         options.chunkForm = try ChunkForm(chunkForm, from: "--chunk-form")
         guard bucket != nil || bucketKey == nil else { throw Failure.usage("--bucket-key needs --bucket URL.") }
         guard secretFile == nil || !forJoining else { throw Failure.usage("--for-joining takes no --secret-file.") }

@@ -93,7 +93,7 @@ struct SnapshotCommand: ParsableCommand {
         return ["Start the new cluster:", "  " + Invitation.serve(data)] + (others ?? []) + [
             "The new administrator's token is in \(data)/admin.token. Old tokens work again once their users "
                 + "have converted them with \(data)/ca.pem. See: holdfast access token convert --help",
-            "If you revoked a token after this backup, revoke it again.",
+            "If you revoked a token after the last backup or archived write, revoke it again.",
         ]
     }
 
@@ -212,6 +212,8 @@ struct SnapshotCommand: ParsableCommand {
             help: ArgumentHelp("A new secret, with which empty nodes join the restored one.", valueName: "file"),
             completion: .file(), transform: TypedPath.argument)
         var secretFile: String?
+        @Flag(help: DiskKey.unencryptedHelp)
+        var allowUnencrypted = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -219,9 +221,10 @@ struct SnapshotCommand: ParsableCommand {
             let listen = try Endpoint.check(listen, portZero: false)
             let secret = try secretFile.map(NodeCommand.secret)
             let summary = try await SnapshotCommand.onDisk("snapshot restore", json: global.json) {
-                [file, data, id, listen, cluster] in
+                [file, data, id, listen, cluster, allowUnencrypted] in
                 try await HoldfastNode.restoreSnapshot(
-                    at: file, directory: data, id: id, endpoint: listen, cluster: cluster, secret: secret)
+                    at: file, directory: data, id: id, endpoint: listen, cluster: cluster, secret: secret,
+                    allowUnencrypted: allowUnencrypted)
             }
             SnapshotCommand.show("Restored \(file) into \(data).", file, summary, json: global.json)
             if !global.json { Report.print(SnapshotCommand.nextSteps(in: data, secretFile: secretFile)) }

@@ -8,6 +8,10 @@ struct DiskKey {
         ArgumentHelp("The file with your key (default: ~/.config/holdfast/disk.key).", valueName: "file")
     }
 
+    static var unencryptedHelp: ArgumentHelp {
+        "Take the data of an encrypted cluster without --encrypt, as on a disk under LUKS."
+    }
+
     private let path: String
     private let isDefault: Bool
 
@@ -87,19 +91,32 @@ struct DiskKey {
             try DiskEncryption.unlock(directory, encrypting: encrypting) { isNew in
                 isNewDirectory = isNew
                 try requireOutside(directory)
-                if isNew, isDefault, access(path, F_OK) != 0 { try make() }
+                if isNew, isDefault {
+                    guard !liesOnDisk(of: directory) else {
+                        throw Failure.usage(
+                            "The key \(path) would lie on the same disk as the data, so a thief would get both. Name a "
+                                + "key on another disk with --key-file FILE.")
+                    }
+                    if access(path, F_OK) != 0 { try make() }
+                }
                 return try isNew ? readAsNew(for: directory) : read()
             }
         }
         if isNewDirectory {
             StandardError.line("\(directory) is encrypted. Keep a copy of the key \(path) in a safe place.")
         }
-        var (ofKey, ofData) = (stat(), stat())
-        if stat(path, &ofKey) == 0, stat(directory, &ofData) == 0, ofKey.st_dev == ofData.st_dev {
+        if liesOnDisk(of: directory) {
             StandardError.line(
                 "Warning: the key lies on the same disk as the data, so a thief gets both. Move \(path) to another "
                     + "disk, and name it with --key-file.")
         }
+    }
+
+    /// Whether the key is on the file system of a directory, or would be made there.
+    private func liesOnDisk(of directory: String) -> Bool {
+        var (ofKey, ofData, place) = (stat(), stat(), URL(fileURLWithPath: path))
+        while stat(place.path, &ofKey) != 0, place.pathComponents.count > 1 { place.deleteLastPathComponent() }
+        return stat(directory, &ofData) == 0 && ofKey.st_dev == ofData.st_dev
     }
 
     /// Makes the file whole or not at all. Of several nodes that start together, the first one wins.

@@ -1,6 +1,7 @@
 """The archive: every moment can be restored, and the recovery point is true."""
 
 from harness.checks import expect, same
+from harness.sites import Site
 from harness.times import moment, now
 from harness.waits import eventually
 
@@ -112,3 +113,32 @@ def test_a_damaged_archive_says_how_far_it_leads(world):
     missing.write(piece, None)
     world.refuses(missing, says="gap")
     same(world.restores(missing, states[good], "--allow-missing")["revision"], good, "the revision is")
+
+
+def test_a_revocation_outlasts_a_restore_to_an_earlier_moment(world):
+    """The repository may know it from a later backup, or only from the archive. Other tokens and the keys are as then."""
+    site, place = world.site(), world.folder()
+    site.adopt(place, "--archive-every", "1s")
+    site("access", "role", "set", "team", "get,put=a*")
+    for name in ("in-backup", "in-archive", "suspended", "kept"):
+        site("access", "token", "create", name, "--role", "team")
+    revision, state = site.write("a", "then"), site.state
+    first = site.back_up()["id"]
+    site("access", "token", "revoke", "in-backup")
+    site.back_up()
+    site.write("a", "later")
+    site("access", "token", "revoke", "in-archive")
+    site("access", "token", "suspend", "suspended")
+    site("access", "role", "set", "team", "get=a*")
+    site.archived(place)
+    roles = site.json("access", "role", "list")
+    site.close()
+    for point in ([first], ["--revision", revision]):
+        copy = Site.restore(world, place, *point)
+        copy.holds(state)
+        tokens = {each["name"]: each["state"] for each in copy.json("access", "token", "list")["tokens"]}
+        same(tokens, {"admin": "active", "in-backup": "revoked", "in-archive": "revoked", "suspended": "suspended",
+                      "kept": "active"}, "the tokens are")
+        same(copy.json("access", "role", "list"), roles, "the roles are")
+        copy("audit", "--verify")
+        copy.close()

@@ -78,11 +78,12 @@ extension HoldfastNode {
     ///   - cluster: the cluster's name; nil keeps the old one.
     ///   - secret: empty nodes with this `NodeConfiguration.secretFile` join the restored cluster by themselves.
     ///     The secret also gives the first administrator's token. Use a new one.
+    ///   - allowUnencrypted: lets a directory that is not encrypted take the data of an encrypted cluster.
     /// - Throws: `alreadyExists` if the directory is not empty. It is then left as it is. `incompatible` if a newer
     ///   release wrote the file. Also `notFound`, `corrupted` and `resourceExhausted`.
     public static func restoreSnapshot(
         at path: String, directory: String, id: UInt64, endpoint: String, cluster: String? = nil,
-        secret: FoundingSecret? = nil
+        secret: FoundingSecret? = nil, allowUnencrypted: Bool = false
     ) async throws(HoldfastError) -> SnapshotSummary {
         let early = try await LaneThread.run("hf-upgrade") { () throws(HoldfastError) in
             try SnapshotUpgrade.restore(
@@ -92,7 +93,7 @@ extension HoldfastNode {
         let file = try await SnapshotFile.checked(path)
         var summary = try await file.summary()
         var options = RestoreOptions(endpoint: endpoint)
-        (options.node, options.cluster) = (id, cluster)
+        (options.node, options.cluster, options.allowUnencrypted) = (id, cluster, allowUnencrypted)
         let result = try await Restoration(plan: RestorePlan(file.backup), reader: file.repository, secret: secret)
             .restore(
                 into: directory, options)

@@ -27,6 +27,20 @@ public enum DiskEncryption {
     /// Whether a directory is encrypted, locked or not. False if it cannot be opened.
     public static func isEncrypted(_ directory: String) -> Bool { EncryptedDirectory.isEncrypted(directory) }
 
+    /// What a refusal offers to somebody whose disk is protected in another way.
+    static let otherMeans = "If the whole disk is encrypted, as with LUKS, add --allow-unencrypted."
+
+    /// Keeps the data of an encrypted cluster out of a directory that is not encrypted. A directory that does not exist
+    /// yet takes the encryption of its parent.
+    static func require(for directory: String, isNeeded: Bool) throws(HoldfastError) {
+        guard isNeeded, !isEncrypted(directory), !isEncrypted(FileTree.parent(of: directory)) else { return }
+        throw HoldfastError(
+            .invalidArgument,
+            "The cluster keeps its data encrypted, and \(directory) would hold all of it in plain. Use an empty "
+                + "directory with 'serve --encrypt', or prepare one with: holdfast node unlock --encrypt --data DIR. "
+                + otherMeans)
+    }
+
     /// Protects the directory's key with another secret. The node may run meanwhile.
     public static func changeSecret(of directory: String, from old: [UInt8], to new: [UInt8]) throws(HoldfastError) {
         do {
