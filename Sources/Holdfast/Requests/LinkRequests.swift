@@ -38,7 +38,7 @@ enum LinkRequests {
     static var handlers: [Handler] {
         [
             .siteLeader(admit) { (asked, site, _) async throws(HoldfastError) in
-                try await site.admit(SitePeer(site: asked.site, endpoints: asked.endpoints, keys: asked.keys))
+                try await site.admit(asked)
             },
             .siteLeader(vouch) { (asked, site, _) async throws(HoldfastError) in try site.vouch(for: asked.key.bytes) },
             .siteLeader(missingVersions) { (_, site, deadline) async throws(HoldfastError) in
@@ -46,7 +46,9 @@ enum LinkRequests {
             },
             .siteLeader(trouble) { (_, site, _) async throws(HoldfastError) in
                 let state = site.node.state
-                return StandbyTrouble(site.knownStatus(state.site, at: state.applied.revision))
+                var trouble = StandbyTrouble(site.knownStatus(state.site, at: state.applied.revision))
+                trouble.primary = trouble.primary.map { known in site.node.connections.stated.withLock { $0 } ?? known }
+                return trouble
             },
             .task(epoch) { (word, call) async throws(HoldfastError) in
                 try await call.parts.site.hear(word, deadline: call.deadline - SiteService.answerTime)
@@ -111,6 +113,8 @@ struct SiteApplicant: Codable, Sendable {
     var site: SiteID
     var endpoints: [String]
     var keys: SiteKeys
+    /// Whether its directory is not encrypted, and no operator has allowed that.
+    var lacksEncryption: Bool?
 }
 
 /// The public key of a site's authority, as DER.

@@ -49,7 +49,7 @@ enum SiteRequests {
                 SiteToken(token: try await site.enroll(asked.milliseconds))
             },
             carryOut(follow) { (asked, site, deadline) async throws(HoldfastError) in
-                try await site.follow(asked.endpoints, asked.token, deadline: deadline)
+                try await site.follow(asked, deadline: deadline)
             },
             carryOut(switchOver) { (_, site, deadline) async throws(HoldfastError) in
                 try await site.switchOver(deadline: deadline)
@@ -147,6 +147,9 @@ struct SiteToken: Codable, Sendable {
 struct PrimaryPlace: Codable, Sendable {
     var endpoints: [String]
     var token: String
+    /// Where the primary reaches this cluster; nil for the addresses that its members have for each other.
+    var standby: [String]?
+    var allowUnencrypted: Bool?
 }
 
 /// How much a forced promotion may lose. Neither field is optional, so a forgotten field accepts nothing.

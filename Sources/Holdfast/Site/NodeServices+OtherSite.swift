@@ -12,7 +12,12 @@ extension NodeServices {
 
     func answer(to poll: SitePoll, from peer: SitePeer) async throws(ReplicaCore.Refusal) -> SitePollAnswer {
         do throws(ReplicaCore.Refusal) {
-            return try await ask(peer, LinkRequests.poll, poll)
+            var answer = try await ask(peer, LinkRequests.poll, poll)
+            connections.stated.withLock { [answer] in $0 = answer.endpoints }
+            // The site answers at addresses that it does not know as its own, such as load balancers. So an operator
+            // has given them, and the site's own ones lead nowhere from here.
+            if Set(answer.endpoints).isDisjoint(with: peer.endpoints) { answer.endpoints = peer.endpoints }
+            return answer
         } catch {
             throw connections.isReplaced(peer) ? .anotherCluster : error
         }

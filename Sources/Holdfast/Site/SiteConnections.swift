@@ -29,6 +29,8 @@ final class SiteConnections: Sendable {
     private let logger: Logger
     private let line = Mutex<Line?>(nil)
     private let patience = Mutex(ChunkPatience())
+    /// The addresses that the other site has last stated as its own.
+    let stated = Mutex<[String]?>(nil)
 
     init(state: MemberState, loops: ClientLoops, settings: TransportSettings, logger: Logger) {
         self.state = state
@@ -58,6 +60,21 @@ final class SiteConnections: Sendable {
             line = Line(peer: peer, router: router)
             return router
         }
+    }
+
+    /// Whether a node of this site answers at one of its addresses. The node hears nothing but a TLS handshake.
+    func reaches(_ peer: SitePeer) async -> Bool {
+        let probe = AddressProbe(loop: loops.request, settings: settings)
+        let (sights, seen) = AsyncStream<Bool>.makeStream()
+        let endpoints = peer.endpoints.prefix(Limits.siteEndpointsMax)
+        // A task group would wait for the addresses that do not answer.
+        for address in endpoints {
+            Task {
+                let chain = await probe.look(at: address, patience: .seconds(2)).chain
+                seen.yield(chain.flatMap { CertificateChain($0) }.map(peer.keys.include) ?? false)
+            }
+        }
+        return await sights.prefix(endpoints.count).contains(true)
     }
 
     /// A router that shows an enrolment token, and only to the cluster that made it. The caller closes it.

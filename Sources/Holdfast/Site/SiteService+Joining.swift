@@ -24,9 +24,22 @@ extension SiteService {
     }
 
     /// Makes the caller's cluster the standby. The caller has shown an enrolment token in its hello.
-    func admit(_ peer: SitePeer) async throws(HoldfastError) -> SiteWelcome {
+    func admit(_ applicant: SiteApplicant) async throws(HoldfastError) -> SiteWelcome {
         guard let token = Sender.ofCall?.token.flatMap({ node.state.access[$0] }) else {
             throw HoldfastError(.unknownToken)
+        }
+        let peer = SitePeer(site: applicant.site, endpoints: applicant.endpoints, keys: applicant.keys)
+        if applicant.lacksEncryption == true, node.isEncrypted {
+            throw HoldfastError(
+                .preconditionFailed,
+                "The primary keeps its data encrypted, and the standby would hold all of it in plain. Start the "
+                    + "standby's nodes with empty directories and --encrypt. \(DiskEncryption.otherMeans)")
+        }
+        guard await node.connections.reaches(peer) else {
+            throw HoldfastError(
+                .preconditionFailed,
+                "The primary cannot reach the standby at \(Self.list(peer.endpoints)). Open the network in that "
+                    + "direction, or name addresses that the primary can reach: --standby HOST:PORT,…")
         }
         // This command decides who has used the token. The next one shows that in the list of tokens.
         try await propose(.admit(token: token.secretHash, peer))
@@ -52,12 +65,11 @@ extension SiteService {
             })
     }
 
-    func follow(
-        _ endpoints: [String], _ token: String, deadline: NIODeadline
-    ) async throws(HoldfastError) {
-        guard endpoints.count <= Limits.membersMax else {
-            throw HoldfastError(
-                .invalidArgument, "Name at most \(Limits.membersMax) nodes of the primary. One is enough.")
+    /// Makes this cluster the standby. It returns only after the primary has answered a poll.
+    func follow(_ asked: PrimaryPlace, deadline: NIODeadline) async throws(HoldfastError) {
+        let endpoints = asked.endpoints
+        guard max(endpoints.count, asked.standby?.count ?? 0) <= Limits.membersMax else {
+            throw HoldfastError(.invalidArgument, "Name at most \(Limits.membersMax) nodes of each site.")
         }
         let view = try await view()
         guard let own = view.site else {
@@ -74,25 +86,30 @@ extension SiteService {
         let welcome: SiteWelcome
         do throws(HoldfastError) {
             let router = try node.connections.newRouter(
-                to: endpoints, of: view.record.peer?.site, with: Self.enrolmentToken(token))
+                to: endpoints, of: view.record.peer?.site, with: Self.enrolmentToken(asked.token))
             defer { router.close() }
             try await Self.refuseWrongAddresses(of: router)
-            welcome = try await router.call(
-                LinkRequests.admit, SiteApplicant(site: own, endpoints: node.endpoints, keys: node.keys),
-                deadline: deadline)
+            let applicant = SiteApplicant(
+                site: own, endpoints: asked.standby ?? node.endpoints, keys: node.keys,
+                lacksEncryption: !node.isEncrypted && asked.allowUnencrypted != true)
+            welcome = try await router.call(LinkRequests.admit, applicant, deadline: deadline, attempt: .seconds(10))
         } catch {
             // With `unavailable`, the caller would ask again until its time is over, and never hear the reason.
             guard error.code == .unavailable else { throw error }
             throw HoldfastError(
                 .preconditionFailed, "This cluster cannot reach the primary, so check --primary: \(error.message)")
         }
+        // The commands below are refused if the welcome names too many addresses.
+        var primary = SitePeer(site: welcome.site, endpoints: welcome.endpoints, keys: welcome.keys)
+        // Names such as those of Kubernetes pods mean nothing here, or other nodes.
+        if Set(endpoints).isDisjoint(with: primary.endpoints), await !node.connections.reaches(primary) {
+            primary.endpoints = endpoints
+        }
         // A thief can name a primary of his own, which answers only after his token was revoked.
         try node.member.require(SiteRequests.follow.access, of: Sender.ofCall ?? .cluster)
-        // The commands below are refused if the welcome names too many addresses.
-        let primary = SitePeer(site: welcome.site, endpoints: welcome.endpoints, keys: welcome.keys)
         if view.record.peer != nil {
             try await propose(.meet(primary))
-            return
+            return try await requireExchange(with: primary, deadline: deadline)
         }
         let branches = welcome.branches.map {
             SiteRecord.Branch(epoch: $0.epoch, revision: $0.revision, hash: $0.hash)
@@ -102,9 +119,28 @@ extension SiteService {
                 SiteFollow(
                     primary: primary, lineage: welcome.lineage, epoch: welcome.epoch, position: .start,
                     branches: branches)))
+        try await requireExchange(with: primary, deadline: deadline)
         // The operator's next command may come with a token of the primary. If this takes long, it goes on by itself.
         let end = min(deadline, .now() + Self.levelTime)
         while !isVouched, node.leads, .now() < end, !Task.isCancelled { await pause() }
+    }
+
+    /// Polls the primary at the addresses that this site has stored, as its leader does from now on.
+    private func requireExchange(with primary: SitePeer, deadline: NIODeadline) async throws(HoldfastError) {
+        while true {
+            do throws(HoldfastError) {
+                _ = try await poll(primary, as: try await view())
+                return
+            } catch {
+                guard .now() + Self.levelTime < deadline, !Task.isCancelled else {
+                    throw HoldfastError(
+                        .preconditionFailed,
+                        "This cluster has become the standby, but gets no changes from \(Self.list(primary.endpoints)): "
+                            + "\(error.message) To give other addresses, run 'site enroll' and 'site follow' again.")
+                }
+                await pause()
+            }
+        }
     }
 
     /// Fails at once if every address refuses the connection. A primary that is only slow gets the whole timeout.
@@ -136,4 +172,9 @@ extension SiteService {
         }
         if case .refused(let refusal) = outcome { throw HoldfastError(refusal) }
     }
+}
+
+extension NodeServices {
+    /// Whether this node's directory is encrypted.
+    var isEncrypted: Bool { DiskEncryption.isEncrypted(directory.layout.root) }
 }

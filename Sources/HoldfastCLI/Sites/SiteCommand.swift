@@ -63,14 +63,25 @@ struct SiteCommand: ParsableCommand {
         var primary: String
         @Option(help: "The token that 'site enroll' printed at the primary.")
         var token: String
+        @Option(
+            help: ArgumentHelp(
+                "Where the primary reaches this cluster's nodes (default: their own addresses).",
+                valueName: "host:port,…"))
+        var standby: String?
+        @Flag(help: DiskKey.unencryptedHelp)
+        var allowUnencrypted = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
-            let endpoints = try primary.split(separator: ",").map {
-                try Endpoint.check($0.trimmingSpaces, portZero: false)
+            func addresses(_ list: String) throws -> [String] {
+                try list.split(separator: ",").map { try Endpoint.check($0.trimmingSpaces, portZero: false) }
             }
-            try await global.withStore { store in try await store.followSite(at: endpoints, token: token) }
+            let (endpoints, own) = (try addresses(primary), try standby.map(addresses))
+            try await global.withStore { store in
+                try await store.followSite(
+                    at: endpoints, token: token, standby: own, allowUnencrypted: allowUnencrypted)
+            }
             try await global.showSite("This cluster is now the standby of \(primary).")
         }
     }

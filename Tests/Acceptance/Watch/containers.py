@@ -53,13 +53,16 @@ def of_kind(kind, all_documents): return [each for each in all_documents if each
 def test_the_manifests_are_valid_and_fit_together(world):
     """kubernetes-validate passes them, and they have what no schema can ask for."""
     need()
-    texts = [rendered("kubernetes"), rendered("kubernetes/serving"),
-             (CLUSTER / "kubernetes/serving/image-volume.yaml").read_text()]
+    texts = [rendered("kubernetes"), rendered("kubernetes/serving")]
+    texts += [(CLUSTER / "kubernetes" / name).read_text() for name in ("serving/image-volume.yaml", "second-site.yaml")]
     file = world.work / "all.yaml"
     file.write_text("---\n".join(texts))
     output = call(find("kubernetes/kubernetes-validate"), "--strict", file)
-    nodes, serving, (pod,) = map(documents, texts)
-    same(output.count("passed for resource"), len(nodes + serving) + 1, f"{output}: the number that passed is")
+    nodes, serving, (pod,), doors = map(documents, texts)
+    same([each["spec"]["selector"]["statefulset.kubernetes.io/pod-name"] for each in doors],
+         [f"holdfast-{number}" for number in range(of_kind("StatefulSet", nodes)[0]["spec"]["replicas"])],
+         "the pods that a second site reaches are")
+    same(output.count("passed for resource"), len(nodes + serving + doors) + 1, f"{output}: the number that passed is")
     for spec in pod["spec"], of_kind("Deployment", serving)[0]["spec"]["template"]["spec"]:
         for container in spec.get("initContainers", []) + spec["containers"]:
             same(set(container["resources"]["requests"]), {"cpu", "memory", "ephemeral-storage"}, "a server asks for")

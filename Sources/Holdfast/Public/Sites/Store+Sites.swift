@@ -18,12 +18,19 @@ extension Store {
     /// Makes this cluster, which must be new, the standby of another.
     ///
     /// - Parameters:
-    ///   - endpoints: nodes of the primary, `HOST:PORT`; one that answers is enough.
+    ///   - endpoints: nodes of the primary, `HOST:PORT`; one that answers is enough. If this cluster cannot reach
+    ///     the addresses that the primary's nodes have for each other, it keeps these instead.
     ///   - token: of `enrollSite` there.
+    ///   - standby: where the primary reaches this cluster's nodes; nil for the addresses that they have for each other.
+    ///   - allowUnencrypted: lets a cluster without encrypted directories follow one that has them.
     /// - Throws: `unauthenticated` for a wrong or expired token, `permissionDenied` for a used one;
-    ///   `preconditionFailed` for a cluster that has a history.
-    public func followSite(at endpoints: [String], token: String) async throws(HoldfastError) {
-        try await carryOut(SiteRequests.follow, PrimaryPlace(endpoints: endpoints, token: token))
+    ///   `preconditionFailed` for a cluster that has a history, and if one site cannot reach the other.
+    public func followSite(
+        at endpoints: [String], token: String, standby: [String]? = nil, allowUnencrypted: Bool = false
+    ) async throws(HoldfastError) {
+        let place = PrimaryPlace(
+            endpoints: endpoints, token: token, standby: standby, allowUnencrypted: allowUnencrypted)
+        try await carryOut(SiteRequests.follow, place)
     }
 
     /// Hands the role of the primary to the other site; loses nothing. Returns when it has taken over and this one follows.
@@ -38,7 +45,8 @@ extension Store {
     /// own forced promotion, the call changes nothing.
     ///
     /// - Parameter seconds: the loss that is accepted, in time; nil accepts one that nobody knows.
-    /// - Returns: the revoked tokens and withdrawn grants that work again, as far as this site has heard of them.
+    /// - Returns: what the primary had withdrawn and works again, such as a policy. Tokens that this site knows as
+    ///   revoked stay revoked.
     /// - Throws: `preconditionFailed` where more than that may be lost.
     @discardableResult
     public func promoteSite(acceptingLossOf seconds: Double?) async throws(HoldfastError) -> ReturningAccess {
