@@ -130,7 +130,7 @@ struct FollowerCensus: Sendable {
 extension Store {
     func census(of model: String?) async throws(HoldfastError) -> FollowerCensus {
         try await FollowerCensus(of: model) { (asked) async throws(HoldfastError) in
-            try await router.callNewerNode(ServingRequests.followers, asked, deadline: deadline)
+            try await router.call(ServingRequests.followers, asked, deadline: deadline)
         }
     }
 }
@@ -144,8 +144,7 @@ private struct NodeWord {
     var gap: ServingStatus.Gap? {
         guard answer.hasRestarted || answer.failure != nil else { return nil }
         let who = node.map { "Node \($0)" + (isOfOtherSite ? " of the other site" : "") } ?? "The other site"
-        let isOld = answer.failure == HoldfastError.Code.incompatible.rawValue
-        let what = answer.hasRestarted ? "has just started" : isOld ? "runs an older release" : "does not answer"
+        let what = answer.hasRestarted ? "has just started" : "does not answer"
         return ServingStatus.Gap(
             node: node, isOfOtherSite: isOfOtherSite, hasRestarted: answer.hasRestarted,
             text: "\(who) \(what), so some followers may be missing.")

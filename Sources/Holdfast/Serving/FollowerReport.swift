@@ -78,15 +78,10 @@ struct FollowerReport: Codable, Sendable, Equatable {
 }
 
 extension Store {
-    /// Tells a node about a follower. It is no error if all nodes run a release that takes no reports.
+    /// Tells a node about a follower.
     func report(_ report: FollowerReport) async throws(HoldfastError) {
         var report = report.bounded
         report.sentMilliseconds = WallClock.milliseconds
-        do throws(HoldfastError) {
-            _ = try await router.callNewerNode(ServingRequests.report, report, deadline: deadline)
-        } catch {
-            guard error.code == .incompatible else { throw error }
-            router.logger.debug("No node takes the reports of followers.", metadata: ["reason": "\(error)"])
-        }
+        _ = try await router.call(ServingRequests.report, report, deadline: deadline)
     }
 }

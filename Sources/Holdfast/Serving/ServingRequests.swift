@@ -123,24 +123,3 @@ struct HeardReport: Codable, Sendable {
     /// This token may no longer pull the model.
     var hasEnded: Bool
 }
-
-extension Router {
-    /// Sends a request that the last release does not know. During an upgrade, any node that knows it may answer.
-    func callNewerNode<Input, Answer>(
-        _ request: Request<Input, Answer>, _ input: Input, deadline: NIODeadline,
-        attempt: TimeAmount = .milliseconds(attemptMilliseconds)
-    ) async throws(HoldfastError) -> Answer {
-        do throws(HoldfastError) {
-            return try await call(request, input, deadline: deadline, attempt: attempt)
-        } catch {
-            guard error.code == .incompatible, credential == nil, learns else { throw error }
-            await learn(from: try pick(.any, in: history))
-            for target in state.withLock({ $0.targets }) {
-                let end = min(deadline, .now() + attempt)
-                // If none answers, the first error says most.
-                if let answer = try? await target.call(request, input, deadline: end) { return answer }
-            }
-            throw error
-        }
-    }
-}

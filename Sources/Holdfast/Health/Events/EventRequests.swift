@@ -54,33 +54,20 @@ struct EventList: Codable, Sendable {
 extension NodeParts {
     /// Takes the new events of these members.
     ///
-    /// - Returns: the leader that each answering member knows, and the members whose release has no events.
-    func copyEvents(from nodes: [NodeID]) async -> (leaders: [NodeID: NodeID], older: Set<NodeID>) {
+    /// - Returns: the leader that each answering member knows.
+    func copyEvents(from nodes: [NodeID]) async -> [NodeID: NodeID] {
         let (asked, deadline) = (EventMarks(marks: events.marks), NIODeadline.now() + NodeReport.patience)
-        return await withTaskGroup(of: (NodeID, Result<EventList, HoldfastError>).self) { group in
+        return await withTaskGroup(of: (NodeID, EventList?).self) { group in
             for node in nodes where node != identity.node {
-                group.addTask {
-                    do throws(HoldfastError) {
-                        return (
-                            node,
-                            .success(try await self.peers.ask(node, EventRequests.copy, asked, deadline: deadline))
-                        )
-                    } catch {
-                        return (node, .failure(error))
-                    }
-                }
-            }
-            var (leaders, older) = ([NodeID: NodeID](), Set<NodeID>())
-            for await (node, result) in group {
-                switch result {
-                case .success(let answer):
-                    events.take(answer.events)
-                    leaders[node] = answer.leader ?? noNode
                 // A member that does not answer is a condition of its own.
-                case .failure(let error): if error.code == .incompatible { older.insert(node) }
-                }
+                group.addTask { (node, try? await self.peers.ask(node, EventRequests.copy, asked, deadline: deadline)) }
             }
-            return (leaders, older)
+            var leaders: [NodeID: NodeID] = [:]
+            for await case (let node, let answer?) in group {
+                events.take(answer.events)
+                leaders[node] = answer.leader ?? noNode
+            }
+            return leaders
         }
     }
 }

@@ -51,11 +51,11 @@ struct EventWatch {
         let leader = now.leadership.leader
         guard now.members.contains(own) else { return false }
         // The leader has the events of all.
-        if leader != own, leader != noNode, await parts.copyEvents(from: [leader]).leaders[leader] != nil {
+        if leader != own, leader != noNode, await parts.copyEvents(from: [leader])[leader] != nil {
             return false
         }
-        let (leaders, older) = await parts.copyEvents(from: now.members.everyone)
-        return leader == own || leaders.allSatisfy { $0.key > own && ($0.value == noNode || older.contains($0.value)) }
+        let leaders = await parts.copyEvents(from: now.members.everyone)
+        return leader == own || leaders.allSatisfy { $0.key > own && $0.value == noNode }
     }
 
     private mutating func look() async {

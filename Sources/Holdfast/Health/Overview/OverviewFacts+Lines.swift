@@ -50,8 +50,7 @@ extension OverviewFacts {
     private static func words<Part>(of answer: Result<Part, HoldfastError>, _ words: (Part) -> Words) -> Words {
         switch answer {
         case .success(let part): words(part)
-        case .failure(let error):
-            ("unknown", [error.code == .incompatible ? "the node runs an older release" : error.message])
+        case .failure(let error): ("unknown", [error.message])
         }
     }
 

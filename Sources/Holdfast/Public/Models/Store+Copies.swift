@@ -26,11 +26,9 @@ public struct VersionCopies: Codable, Sendable, Hashable {
 
 extension Store {
     /// Which copies of a version exist. A node or a site that does not answer within a few seconds is `unknown`.
-    ///
-    /// - Throws: `incompatible` if the nodes run a release before 0.3.0.
     public func copies(of version: ModelVersion) async throws(HoldfastError) -> VersionCopies {
         let question = CopiesQuestion(name: version.name, version: version.version, revision: version.revision)
-        return try await router.callNewerNode(
+        return try await router.call(
             CopiesRequests.version, question, deadline: deadline, attempt: CopiesRequests.attempt)
     }
 }

@@ -20,24 +20,7 @@ extension Store {
     public func home(of name: String, consistency: ReadConsistency = .linearizable) async throws(HoldfastError)
         -> ModelHome
     {
-        do throws(HoldfastError) {
-            return try await router.call(
-                NameRequests.home, NameRequests.HomeQuestion(name: name), consistency, deadline: deadline)
-        } catch  where error.code != .incompatible {
-            throw error
-        } catch {
-            // A node of release 0.2.0 can only list all models.
-            let all = try await withListings(of: nil, consistency)
-            var spellings: [String: Resolver.Spelling] = [:]
-            for version in all where version.name.lowercased() == name.lowercased() {
-                spellings[version.name, default: Resolver.Spelling(name: version.name)].add(version.resolvable)
-            }
-            var home = ModelHome(
-                of: name, among: spellings.values.sorted { $0.name < $1.name }, mayPull: { _ in true },
-                mayShare: { _ in true }, wasPushed: { _ in false })
-            home.revision = all.map(\.revision).max() ?? 0
-            return home
-        }
+        try await router.call(NameRequests.home, NameRequests.HomeQuestion(name: name), consistency, deadline: deadline)
     }
 
     /// Whether somebody has ever pushed a model of this one's organisation; nil if the caller may not pull the name.
@@ -80,23 +63,7 @@ extension Store {
             prefix: short(prefix), from: short(from), limit: limit, ending: ending, delimiter: short(delimiter),
             onlyMain: onlyMain)
         page.ignoresCase = ignoringCase
-        do throws(HoldfastError) {
-            return try await router.call(NameRequests.named, page, consistency, deadline: deadline).names
-        } catch  where error.code != .incompatible {
-            throw error
-        } catch {
-            let models = Dictionary(grouping: try await withListings(of: nil, consistency), by: \.name)
-            let all = models.values.flatMap { versions -> [NamedVersion] in
-                let named = versions.named
-                let main = [Resolver.main, AliasTable.latest].compactMap { word in named.first { $0.word == word } }
-                return onlyMain ? Array((main + named).prefix(1)) : named
-            }
-            func key(_ named: NamedVersion) -> String {
-                !onlyMain ? named.text + ending : ignoringCase ? named.version.name.lowercased() : named.version.name
-            }
-            return Array(
-                all.filter { key($0).hasPrefix(prefix) && key($0) >= from }.sorted { key($0) < key($1) }.prefix(limit))
-        }
+        return try await router.call(NameRequests.named, page, consistency, deadline: deadline).names
     }
 
     /// The versions that are not deleted for good, with the listings from which `latest` follows.
@@ -104,15 +71,5 @@ extension Store {
         -> [ModelVersion]
     {
         try await versions(ModelFilter(name: name, partialPrefix: FetchedVersion.listingPrefix), consistency)
-    }
-}
-
-extension [ModelVersion] {
-    /// The whole versions of one model under all their words.
-    fileprivate var named: [NamedVersion] {
-        let own = filter { !$0.isDeleted && !$0.isPartial }.flatMap { version in
-            ([version.version] + version.aliases).map { NamedVersion(word: $0, version: version) }
-        }
-        return own + (latest.map { [NamedVersion(word: AliasTable.latest, version: $0)] } ?? [])
     }
 }

@@ -3,7 +3,7 @@ internal import ReplicaCore
 
 extension Store {
     /// Whether everything is all right, and what to do if not. It needs only the verb `status`, and asks for nothing
-    /// that the token would be refused. It also answers without a quorum, at a standby, and beside older nodes.
+    /// that the token would be refused. It also answers without a quorum, and at a standby.
     ///
     /// - Throws: only if no node answers, or if the token may not see the status.
     public func overview() async throws(HoldfastError) -> Overview {
@@ -18,7 +18,7 @@ extension Store {
         async let vitals = brief.part { (store) async throws(HoldfastError) in try await store.vitals() }
         async let automation = brief.part { (store) async throws(HoldfastError) in try await store.automation() }
         let holdings = await brief.part { (store) async throws(HoldfastError) in
-            try await store.router.callNewerNode(
+            try await store.router.call(
                 OverviewRequests.holdings, Nothing(), deadline: store.deadline, attempt: CopiesRequests.attempt)
         }
         // Refusals count against a token, and may suspend it.
