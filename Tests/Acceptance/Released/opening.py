@@ -1,12 +1,15 @@
 """Opens the stores of a release with today's program. Each function gets the unpacked store, and its record."""
 
-from harness.checks import expect
+import contextlib
+
+from harness.checks import expect, same
+from harness.folders import write_files
 from harness.waits import eventually
 
 from . import contents, doors
 from .buckets import Bucket, await_stored, evict, make_original
 from .fixed_world import KEEP_EVERYTHING
-from .samples import Writer, hashes, model, read_files
+from .samples import Writer, hashes, model, part, read_files
 
 
 def start(world, recorded):
@@ -92,6 +95,10 @@ def sites(world, recorded):
     contents.compare(primary, recorded)
     standby("key", "list", "--min-revision", contents.takes_writes(primary, recorded))
     standby("site", "verify", "--all")
+    if "orphanFiles" in recorded:
+        standby("site", "orphans", "replay", "--if-unchanged")
+        contents.compare_files(primary, recorded["orphanFiles"])
+        same(primary("key", "get", "orphan").output, b"only the old primary has this", "the replayed key has")
     primary("site", "switchover")
     expect(standby.json("site", "status")["role"] == "primary", "the standby has not taken over")
     primary("key", "list", "--min-revision", standby.json("key", "put", "swapped", "yes")["revision"])
@@ -130,15 +137,23 @@ def packed(world, recorded):
     contents.compare_files(world.local("restored"), recorded["files"])
 
 
-def goes_on_with_bucket(world, recorded, home):
-    """The node is still the owner, and a check costs it nothing. Then the bucket and its key alone have all models."""
+def start_without_records(world, recorded, home):
+    """Release 0.2.0 wrote no records of versions, so each version waits for one."""
     home.liar.hook = lambda each: "denied" if each.method == "PUT" and "versions/" in each.name else None
     node, = start(world, recorded)
-    client = world.client(node)
     eventually("the leader had tried to write a record", lambda: any(
         each.method == "PUT" and "versions/" in each.name for each in list(home.liar.requests)))
-    expect(client.json("bucket", "status")["bucket"]["waitingBytes"], "nothing waits, although no version has a record")
+    expect(world.client(node).json("bucket", "status")["bucket"]["waitingBytes"],
+           "nothing waits, although no version has a record")
     home.liar.hook = None
+    return [node]
+
+
+def goes_on_with_bucket(world, recorded, home):
+    """The node is still the owner, and a check costs it nothing. Then the bucket and its key alone have all models."""
+    has_records = any("versions/" in name for name in home.liar.objects)
+    node, = start(world, recorded) if has_records else start_without_records(world, recorded, home)
+    client = world.client(node)
     contents.compare(client, recorded)
     writer = Writer(client)
     writer.push("new", model(5))
@@ -201,7 +216,8 @@ def fetched(world, recorded):
     contents.compare(client, recorded)
     door = doors.Door.of(node, client.environment["HOLDFAST_TOKEN"])
     doors.pull_image(door, "org/whole", recorded["digest"])
-    path = "/models/org/whole%40latest/config.json"
+    version = recorded["answers"]["model list"][0]["models"][0]["version"]
+    path = f"/models/org/whole%40{version}/config.json"
     answer = door.get(path, door.signed(path, recorded["keys"], world.ahead_seconds))
     expect(answer.body == doors.UPSTREAM["org/whole"]["config.json"], f"S3 has sent {answer.body}")
     with doors.gateway(client, "--upstream", hub.url) as door:
@@ -213,4 +229,49 @@ def fetched(world, recorded):
     contents.compare_files(client, {"org/part": hashes(doors.UPSTREAM["org/part"])})
 
 
-STORES = [cluster, sites, bucket, successor, repository, local, snapshot, crashed, packed, followers, fetched]
+def tags(world, recorded):
+    """Each tag and branch has its file, commit ID and ETag, and a pinned commit ID still names the same file."""
+    node, = start(world, recorded)
+    client = world.client(node)
+    contents.compare(client, recorded)
+    door = doors.Door.of(node, client.environment["HOLDFAST_TOKEN"])
+    for ref, wanted in recorded["refs"].items():
+        for revision in (ref, wanted["commit"]):
+            answer = door.get(f"/org/m/resolve/{revision}/f")
+            same({"text": answer.body.decode(), "commit": answer.headers["X-Repo-Commit"],
+                  "tag": answer.headers["ETag"]}, wanted, f"{revision} has")
+
+
+def parts(world, recorded):
+    """A checkpoint that was committed from parts is whole."""
+    contents.compare(world.client(*start(world, recorded)), recorded)
+
+
+def waiting_parts(world, recorded):
+    """The parts that waited at the upgrade and a new one make one version."""
+    client = world.client(*start(world, recorded))
+    folder = ["--folder", "step-2", "--attempt", "job"]
+    client("model", "push", "team/run", write_files(world.path("part"), part(2, 2)), *folder, "--part", 2)
+    client("model", "commit", "team/run", *folder, "--parts", 3)
+    contents.compare_files(client, {"team/run@2": hashes(part(2, 0) | part(2, 1) | part(2, 2))})
+
+
+def rollout(world, recorded):
+    """A rollout that ran at the upgrade goes on in the followers' directories, and moves the alias."""
+    client = world.client(*start(world, recorded))
+    contents.compare(client, recorded)
+    same(client.json("model", "rollout", "status", "team/m", "prod")["state"], "running", "the rollout is")
+    with contextlib.ExitStack() as running:
+        for name in recorded["followers"]:
+            running.enter_context(client.running("model", "follow", "team/m@prod", name, "--exec", "true"))
+        client("model", "rollout", "status", "team/m", "prod", 2, "--wait")
+        for name in recorded["followers"]:
+            current = world.work / name / "current"
+            eventually(f"'{name}' had version 2", lambda current=current: read_files(current) == model(2))
+    contents.compare_files(client, {"team/m@prod": recorded["files"]["team/m@2"]})
+
+
+STORES = [cluster, sites, bucket, successor, repository, local, snapshot, crashed, packed, followers, fetched, tags,
+          parts]
+# What lasts only for hours after a store was written, with the name of that store.
+PASSING = [("local", deleted), ("parts", waiting_parts), ("rollout", rollout)]

@@ -40,9 +40,11 @@ def test_store(world, pytestconfig, folder, check, years):
     check(world, record)
 
 
-@pytest.mark.parametrize("folder", RELEASES, ids=lambda folder: f"{folder.name}-deleted-version-comes-back")
-def test_upgrade(world, folder):
-    """A version that was deleted just before the upgrade can be brought back."""
-    record = archives.unpack(folder, "local", world.work)
+@pytest.mark.parametrize("folder, name, check", [
+    pytest.param(folder, name, check, id=f"{folder.name}-{check.__name__}")
+    for name, check in opening.PASSING for folder, _ in recorded([name])])
+def test_upgrade(world, folder, name, check):
+    """Today's program goes on with what was under way a minute ago."""
+    record = archives.unpack(folder, name, world.work)
     world.set_clock(record["writtenSeconds"] + 60)
-    opening.deleted(world, record)
+    check(world, record)

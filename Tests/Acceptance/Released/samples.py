@@ -38,6 +38,11 @@ def weights(seed):
     return files
 
 
+def part(step, number):
+    """The file that one writer of a checkpoint saves."""
+    return {f"rank-{number}.bin": f"Step {step} of rank {number}\n".encode()}
+
+
 def hashes(files):
     return {path: hashlib.sha256(data).hexdigest() for path, data in files.items()}
 

@@ -1,13 +1,16 @@
 """Writes the stores of a release. Each function returns the paths to pack, and what they must hold."""
 
+import contextlib
 import os
 
 from harness.checks import expect
+from harness.folders import write_files
+from harness.hub_commits import body_of, inline
 from harness.waits import eventually
 
 from . import contents, doors
 from .buckets import Bucket, await_stored, evict
-from .samples import Writer, hashes, model, weights
+from .samples import Writer, hashes, model, part, weights
 
 
 def hosts(nodes):
@@ -53,7 +56,7 @@ def crashed(world):
 
 
 def sites(world):
-    """Two sites after a failover. The old primary is the standby, and keeps one write as an orphan."""
+    """Two sites after a failover. The old primary is the standby, and keeps a key and a model as orphans."""
     old, new = world.node("standby", "127.94.3.1"), world.node("primary", "127.94.3.2")
     at_old, at_new = world.found(old), world.found(new)
     at_new("site", "follow", "--primary", old.endpoint, "--token", at_old("site", "enroll").output.decode().strip())
@@ -61,6 +64,8 @@ def sites(world):
     at_new("key", "list", "--min-revision", writer.put("before", b"the failover"))
     world.stop(new)
     at_old("key", "put", "orphan", "only the old primary has this")
+    lost = Writer(at_old)
+    lost.push("orphan", model(8))
     world.stop(old)
     world.start(new)
     at_new("site", "promote", "--force", "--accept-loss", "unknown")
@@ -70,7 +75,8 @@ def sites(world):
     writer.store = at_new
     writer.push("after", model(9))
     at_old("key", "list", "--min-revision", writer.put("after", b"the failover"))
-    record = contents.record(writer) | {"standby": contents.answers(at_old, ["site orphans list"])}
+    record = contents.record(writer) | {
+        "standby": contents.answers(at_old, ["site orphans list"]), "orphanFiles": lost.files}
     world.stop(old, new)
     return ["primary", "standby"], record | {"nodes": hosts([new, old])}
 
@@ -185,6 +191,12 @@ def successor(world):
     return ["node", home.save(), "bucket.key"], record
 
 
+def clear_reserves(world):
+    """A follower's reserve only takes room, and its random bytes cannot be compressed."""
+    for reserve in world.work.glob("**/[._]holdfast/reserve"):
+        reserve.write_bytes(bytes(reserve.stat().st_size))
+
+
 def followers(world):
     """A follower's directory in each layout, with the version in force and the one before it."""
     writer, layouts = Writer(world.local("store")), ["plain", "hf", "triton"]
@@ -195,9 +207,7 @@ def followers(world):
             "model", "follow", "team/m@prod", layout, "--layout", layout, "--once")["path"], world.work)
             for layout in layouts}
     writer.store("model", "pull", "team/m@1", "pulled")
-    # A reserve only takes room, and its random bytes cannot be compressed.
-    for reserve in world.work.glob("**/[._]holdfast/reserve"):
-        reserve.write_bytes(bytes(reserve.stat().st_size))
+    clear_reserves(world)
     return ["store", "pulled", *layouts], {"files": writer.files, "paths": paths}
 
 
@@ -221,4 +231,68 @@ def fetched(world):
     return ["node"], record
 
 
-STORES = [local, cluster, crashed, sites, snapshot, repository, packed, bucket, successor, followers, fetched]
+def tags(world):
+    """Commits of a Hub client, a branch, a tag that stays, and a tag that was deleted and made again."""
+    node, api = world.node("node", "127.94.13.1"), "/api/models/org/m"
+    client = world.found_with_features(node)
+    door = doors.Door.of(node, client.environment["HOLDFAST_TOKEN"])
+    for method, path, body in [
+            ("POST", "commit/main", body_of(inline("f", b"first"))), ("POST", "tag/main", {"tag": "kept"}),
+            ("POST", "tag/main", {"tag": "again"}), ("POST", "commit/main", body_of(inline("f", b"second"))),
+            ("DELETE", "tag/again", None), ("POST", "tag/main", {"tag": "again"}), ("POST", "branch/dev", {}),
+            ("POST", "commit/dev", body_of(inline("f", b"branch"))),
+            ("POST", "commit/main", body_of(inline("f", b"third")))]:
+        answer = door.request(method, f"{api}/{path}", body)
+        expect(answer.status == 200, f"{method} {path} got the status {answer.status}: {answer.body}")
+    refs = {}
+    for ref, text in {"kept": "first", "again": "second", "dev": "branch", "main": "third"}.items():
+        answer = door.get(f"/org/m/resolve/{ref}/f")
+        expect(answer.body == text.encode(), f"{ref} has {answer.body}")
+        refs[ref] = {"text": text, "commit": answer.headers["X-Repo-Commit"], "tag": answer.headers["ETag"]}
+    record = contents.record_models(Writer(client), ["model log org/m"]) | {"nodes": hosts([node]), "refs": refs}
+    world.stop(node)
+    return ["node"], record
+
+
+def parts(world):
+    """A checkpoint that was committed from parts, and one of whose three parts two have arrived."""
+    node = world.node("node", "127.94.14.1")
+    writer = Writer(world.found_with_features(node))
+    for step, arrived in ((1, 3), (2, 2)):
+        for number in range(arrived):
+            writer.store("model", "push", "team/run", write_files(world.path("part"), part(step, number)),
+                         "--folder", f"step-{step}", "--part", number, "--attempt", "job")
+    writer.store("model", "commit", "team/run", "--folder", "step-1", "--parts", 3, "--attempt", "job")
+    writer.files["team/run@1"] = hashes(part(1, 0) | part(1, 1) | part(1, 2))
+    record = contents.record_models(writer) | {"nodes": hosts([node])}
+    world.stop(node)
+    return ["node"], record
+
+
+def rollout(world):
+    """A rollout in its first wave: one follower has switched and still loads, and the other waits for its turn."""
+    node, names = world.node("node", "127.94.15.1"), ["first", "second"]
+    writer = Writer(world.found_with_features(node))
+    client, loading = writer.store, world.work / "loading"
+    for number in (1, 2):
+        writer.push("team/m", model(number))
+    client("model", "alias", "set", "team/m", "prod", 1)
+    load = f'test "$HOLDFAST_MODEL_VERSION" = 1 || {{ touch {loading}; while test -e {loading}; do sleep 0.1; done; }}'
+    with contextlib.ExitStack() as running:
+        for name in names:
+            running.enter_context(client.running("model", "follow", "team/m@prod", name, "--exec", load))
+        eventually("both followers were current", lambda: [
+            each["isBehind"] for each in client.json("model", "serving")["followers"]] == [False, False])
+        starter = client.begin("model", "rollout", "start", "team/m", "prod", 2, "--at-once", 1, "--soak", 0)
+        eventually("a follower was loading", loading.exists)
+        starter.process.kill()
+        starter.process.wait()
+        record = contents.record_models(writer) | {"nodes": hosts([node]), "followers": names}
+        expect(client.json("model", "rollout", "status", "team/m", "prod")["state"] == "running", "it does not run")
+        world.stop(node)
+    clear_reserves(world)
+    return ["node", *names], record
+
+
+STORES = [local, cluster, crashed, sites, snapshot, repository, packed, bucket, successor, followers, fetched, tags,
+          parts, rollout]
