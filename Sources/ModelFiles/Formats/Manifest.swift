@@ -104,7 +104,7 @@ package struct Manifest: Sendable, Hashable {
     private func tensorFault() -> String? {
         var names: Set<String> = []
         for (index, tensor) in tensors.enumerated() {
-            let what = "tensor '\(tensor.name)'"
+            let what = "tensor '\(tensor.name.shortened(toBytes: 200))'"
             guard files.indices.contains(tensor.file), files[tensor.file].kind != .plain else {
                 return "\(what) is in no safetensors or GGUF file"
             }

@@ -11,6 +11,8 @@ struct TensorTable {
     var notes: [SafetensorsHeader.Note] = []
     /// Why Holdfast cannot list the file's tensors, as a part of a sentence.
     private(set) var absence: String?
+    /// What is wrong with the file, if `ofContent` has found it damaged.
+    private(set) var fault: String?
     /// A sentence for whoever pushes the file, if Holdfast cannot list its tensors. It names the file and the reason.
     private(set) var warning: String?
     /// The lengths of the chunks that a push cuts the file into.
@@ -48,7 +50,9 @@ struct TensorTable {
                 plainBytes: fileBytes, because: isSuggested(byName: path) ? "it is neither safetensors nor GGUF" : nil)
         } catch {
             guard let fault = error.details[faultDetail] else { throw error }
-            return TensorTable(plainBytes: fileBytes, because: "it is not valid (\(fault))")
+            var table = TensorTable(plainBytes: fileBytes, because: "it is not valid (\(fault))")
+            table.fault = fault
+            return table
         }
     }
 
@@ -57,9 +61,10 @@ struct TensorTable {
         ModelPath.ends(path, in: [".safetensors", ".safetensor", ".sft", ".gguf"])
     }
 
-    /// The error for a file that is not valid in its format.
+    /// The error for a file that is not valid in its format. `fault` may quote names and shapes of any length.
     static func damage(_ fault: String, of file: String, format: String) -> HoldfastError {
-        HoldfastError(
+        let fault = fault.shortened(toBytes: 400)
+        return HoldfastError(
             .invalidArgument, "'\(file)' is not a valid \(format) file: \(fault). Download or export it again.",
             details: ["file": file, faultDetail: fault])
     }
