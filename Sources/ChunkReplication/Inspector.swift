@@ -43,6 +43,7 @@ package final class Inspector: Sendable {
         package var examples: [FileMark: String] = [:]
         /// Whether the manifest has the second format.
         package var isLarge = false
+        package var wholeness = Wholeness()
         package var signature: Result<Endorsement, SignatureFault>
     }
 
@@ -167,9 +168,11 @@ package final class Inspector: Sendable {
             try await require(manifest.chunks[first...].prefix(ChunkLimits.rowsPage).map(\.id), in: subject)
         }
         return try await Inspection.run(manifest, from: chunks) { (inspection) throws(HoldfastError) in
-            let marks = try inspection.marks()
+            let check = WholenessCheck(of: manifest)
+            let marks = try inspection.marks(alongside: check)
             let question = SignatureQuestion(signers: subject.signers, time: time)
             var findings = Findings(signature: try inspection.endorsement(question, marks: marks))
+            findings.wholeness = check.verdict()
             findings.isLarge = Manifest.isLarge(bytes: root.manifestBytes, items: manifest.items)
             for (file, mark) in zip(manifest.files, marks) {
                 findings.marks.append(mark)

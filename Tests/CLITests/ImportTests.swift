@@ -15,6 +15,7 @@ import Testing
     @Test func `the main branch is imported under its name, also beside a damaged model`() async throws {
         let scratch = try ScratchDirectory()
         try scratch.write("hub/models--bad/snapshots/c/m.gguf", [0])
+        try scratch.write("hub/models--bad/refs/main", Array("c".utf8))
         try scratch.write("hub/datasets--d/snapshots/c/x", [0])
         let files: [String: [UInt8]] = [
             "refs/main": Array("b".utf8), "blobs/1": [7], "snapshots/a/x": [1], "snapshots/b/x": [2],

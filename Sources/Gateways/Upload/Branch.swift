@@ -94,7 +94,8 @@ struct Branch: Sendable {
         if isMain, !head.isAlias, try await named()?.root ?? version.root == version.root { return true }
         do throws(HoldfastError) {
             let condition = head.version.map { ModelAlias.Condition.names($0.version) } ?? .absent
-            try await author.store.setAlias(name, of: author.name, to: version.version, if: condition)
+            try await author.store.setAlias(
+                name, of: author.name, to: version.version, if: condition, allowIncomplete: true)
             return true
         } catch {
             // A policy refuses with the same code.
@@ -126,7 +127,8 @@ struct Branch: Sendable {
         let main = try Branch(Self.main, of: author, in: catalog)
         guard try await main.named() == nil else { return }
         do throws(HoldfastError) {
-            try await author.store.setAlias(Self.main, of: author.name, to: "latest", if: .absent)
+            try await author.store.setAlias(
+                Self.main, of: author.name, to: "latest", if: .absent, allowIncomplete: true)
         } catch {
             guard try await main.named() != nil else { throw error }
         }

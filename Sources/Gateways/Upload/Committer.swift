@@ -172,7 +172,7 @@ struct Committer {
     /// - Returns: false if the branch no longer points at the version, for example after a failover.
     private func repair(_ version: ModelVersion, from files: [FileSource]) async throws -> Bool {
         var options = PushOptions(version: version.version)
-        options.isRepair = true
+        (options.isRepair, options.isStored) = (true, true)
         var isHead: Bool { get async throws { try await branch.head().version?.version == version.version } }
         do throws(HoldfastError) {
             _ = try await store(for: version.bytes).push(files, as: author.name, options: options)
@@ -202,6 +202,8 @@ struct Committer {
         -> PushResult?
     {
         var options = PushOptions(message: commit.message)
+        // A client splits a large upload into several commits, and only the last one is whole.
+        options.allowIncomplete = true
         options.labels[Resolver.authorLabel] = try await author.store.ownToken()?.name
         if isApart { options.labels[Resolver.refLabel] = Resolver.branchPrefix + branch.name }
         // The parent `/` means that this branch starts empty, but `main` already has a commit.

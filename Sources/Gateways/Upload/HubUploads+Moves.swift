@@ -205,7 +205,7 @@ extension HubUploads {
 
     private func copy(_ alias: String, naming version: String, to target: Author) async throws {
         do throws(HoldfastError) {
-            try await target.store.setAlias(alias, of: target.name, to: version, if: .absent)
+            try await target.store.setAlias(alias, of: target.name, to: version, if: .absent, allowIncomplete: true)
         } catch {
             guard error.code == .preconditionFailed,
                 try await target.store.version(alias, of: target.name)?.version == version

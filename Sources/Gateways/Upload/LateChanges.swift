@@ -53,7 +53,7 @@ struct LateChanges {
                     // It has gone with its version.
                     guard copied != last, present != last else { continue }
                     let condition = copied.map { ModelAlias.Condition.names($0) } ?? .absent
-                    try await new.store.setAlias(alias, of: new.name, to: last, if: condition)
+                    try await new.store.setAlias(alias, of: new.name, to: last, if: condition, allowIncomplete: true)
                 } else if event.revision == lastChanges[alias]?.revision, let copied, present == copied {
                     try await new.store.deleteAlias(alias, of: new.name, if: .names(copied))
                 }

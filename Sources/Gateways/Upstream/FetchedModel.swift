@@ -238,7 +238,9 @@ struct FetchedModel: Sendable {
     }
 
     /// Publishes the whole commit. No bytes are moved. `places` has those of all files that are not empty.
-    func publishWhole(_ listing: Listing, from places: [Int: Place]) async throws -> PushResult {
+    func publishWhole(_ listing: Listing, from places: [Int: Place], allowIncomplete: Bool = true) async throws
+        -> PushResult
+    {
         var (sources, holders) = ([FileSource](), [String: Model]())
         for (index, file) in listing.files.enumerated() {
             if let place = places[index] {
@@ -265,7 +267,7 @@ struct FetchedModel: Sendable {
         do {
             var options = options(word, Upstream.message, listing)
             options.labels.merge(card?.lastingLabels ?? [:]) { $1 }
-            options.needsListing = true
+            (options.needsListing, options.allowIncomplete) = (true, allowIncomplete)
             return try await store.push(sources, as: name, options: options)
         } catch {
             guard let fault = error.details["fault"], let path = error.details["file"] else { throw error }
@@ -310,6 +312,8 @@ struct FetchedModel: Sendable {
     func publish(
         _ files: [FileSource], _ options: PushOptions, _ progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws -> PushResult? {
+        var options = options
+        options.isStored = true
         do {
             return try await store.push(files, as: name, options: options, progress: progress)
         } catch {

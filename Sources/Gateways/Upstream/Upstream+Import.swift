@@ -28,10 +28,11 @@ extension Upstream {
     ///
     /// - Parameters:
     ///   - revision: a branch, a tag or a commit.
+    ///   - allowIncomplete: as in `PushOptions`, for the version of the whole commit.
     ///   - isWanted: says by its path whether a file is fetched.
     /// - Throws: `notFound`, `preconditionFailed` if somebody has pushed the name, and the errors of a push.
     public func fetch(
-        _ name: String, at revision: String = "main", into store: Store,
+        _ name: String, at revision: String = "main", into store: Store, allowIncomplete: Bool = false,
         where isWanted: (String) -> Bool = { _ in true },
         progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> Fetched {
@@ -79,7 +80,9 @@ extension Upstream {
             }
             var whole: PushResult?
             do {
-                if missing == nil { whole = try await model.publishWhole(listing, from: places) }
+                if missing == nil {
+                    whole = try await model.publishWhole(listing, from: places, allowIncomplete: allowIncomplete)
+                }
             } catch let error as HoldfastError
                 where error.details["fault"] != nil && error.details["file"].map(isWanted) == false
             {

@@ -23,6 +23,8 @@ struct RoutedUploads: UploadPlane {
     var ends: Part.Folder?
     /// Is told of the upload before it begins.
     var note: UploadNote?
+    /// As `PublishRequest.allowIncomplete`.
+    var allowIncomplete: Bool?
     private let sealing = Mutex<Bool>.Box(false)
     /// Whether the upload may have become a part.
     var hasAskedToSeal: Bool { sealing.mutex.withLock { $0 } }
@@ -274,7 +276,7 @@ struct RoutedUploads: UploadPlane {
             chunks: UInt64(totals.chunks),
             notes: VersionNotes(message: notes.message, labels: notes.labels, newBytes: totals.newBytes),
             ifLatest: ifLatest, isCopy: isCopy ? true : nil, isRetired: isRetired ? true : nil,
-            needsListing: needsListing ? true : nil, ends: ends, part: part)
+            needsListing: needsListing ? true : nil, allowIncomplete: allowIncomplete, ends: ends, part: part)
         let kind = ifLatest == nil ? ModelRequests.publish : ModelRequests.publishIf
         // The voters look for the file of every chunk before the leader can answer.
         let extra = ChunkLimits.receiptWait(chunks: request.chunks) - ChunkLimits.askWait
@@ -297,7 +299,8 @@ struct RoutedUploads: UploadPlane {
                 let isOvertaken = (ifLatest != nil || needsListing) && failure.code == .preconditionFailed
                 // The quota would go on counting a part that it has refused.
                 let isTooLarge = part != nil && failure.code == .resourceExhausted && failure.details.isEmpty
-                if isOvertaken || isTooLarge || failure.details[Store.policyDetail] != nil { try await abort(upload) }
+                let isUnfit = failure.details[Store.policyDetail] != nil || failure.details[Wholeness.detail] != nil
+                if isOvertaken || isTooLarge || isUnfit { try await abort(upload) }
             } catch {
                 router.logger.warning("A refused upload stays open until it expires.", metadata: ["error": "\(error)"])
             }

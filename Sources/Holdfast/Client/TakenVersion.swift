@@ -46,11 +46,12 @@ extension Store {
         return model
     }
 
-    /// Throws before a push begins if the cluster would refuse the name of the version at the end.
+    /// Throws before a push begins if the cluster would refuse the name of the version at the end. Returns whether the
+    /// version exists with these files.
     func checkVersion(
         _ version: String, of name: String, for path: String, _ selection: FileSelection, cuts: ArchiveCuts.Finder
-    ) async throws(HoldfastError) {
-        guard let model = try await takenVersion(version, of: name) else { return }
+    ) async throws(HoldfastError) -> Bool {
+        guard let model = try await takenVersion(version, of: name) else { return false }
         let plan = try await WorkThreads.models.run { () throws(HoldfastError) in
             try PushPlan(path: path, selection: selection)
         }
@@ -61,6 +62,7 @@ extension Store {
         guard plan.totalBytes == model.bytes, plan.files.count == model.files else { throw taken.refusal }
         do throws(HoldfastError) {
             _ = try await Pusher.push(path, as: name, version: version, selection: selection, plane: taken, cuts: cuts)
+            return true
         } catch {
             // The cluster has no upload that could be resumed.
             throw HoldfastError(error.code, error.message, details: error.details.filter { $0.key != "upload" })

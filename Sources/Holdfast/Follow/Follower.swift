@@ -43,6 +43,8 @@ public final class Follower: Sendable {
         public var endsWhenReady = false
         /// Follows what the site that is asked has, also if it is a standby. Otherwise the primary is asked first.
         public var allowsStale = false
+        /// Also takes versions that are `incomplete`. Otherwise the version in force stays until a whole one comes.
+        public var allowIncomplete = false
         /// Is asked after a failed read. It may return a store with newer tokens or addresses, which is used from then on.
         public var renewStore: (@Sendable () async throws -> Store?)?
 

@@ -197,6 +197,7 @@ actor Switcher {
     }
 
     private func prepare(_ version: ModelVersion) async throws(HoldfastError) -> FollowerPlan.Cost {
+        if !options.allowIncomplete, version.root != directory.current?.root { try version.requireWhole() }
         let event = FollowerEvent(kind: .progress, name: reference.name, version: version.version, root: version.root)
         let shownAt = Mutex(ContinuousClock.now)
         let done = try await directory.prepare(version, from: store.chunkSource) { [report] progress in

@@ -11,7 +11,9 @@ struct PartChoice {
     }
 
     /// The parts 0 to `count` - 1, and a warning if others stay out.
-    func numbered(_ count: Int, attempt: String?) throws(HoldfastError) -> ([ListedPart], [PushWarning]) {
+    func numbered(_ count: Int, attempt: String?, allowIncomplete: Bool) throws(HoldfastError) -> (
+        [ListedPart], [PushWarning]
+    ) {
         let chosen = try take((0..<count).map(String.init), advice: "Push what is missing, and commit again.")
         let attempts = Dictionary(grouping: chosen, by: \.part.name.attempt)
         // The part that was begun last belongs to the attempt that the caller most likely means.
@@ -22,6 +24,7 @@ struct PartChoice {
             let wanted = meant.map { "\(which) '\($0)'" } ?? "the same attempt as the rest, which has no ID"
             throw refusal("These parts of '\(folder)' do not belong to \(wanted)", others, "Push them again.")
         }
+        // Releases up to 0.3.0 have stored parts without an attempt.
         if attempts[nil] != nil, let most = chosen.map(\.part.writes).max(),
             case let older = chosen.filter({ $0.part.writes < most }), !older.isEmpty
         {
@@ -30,13 +33,16 @@ struct PartChoice {
                 older, "Push all parts again, with one --attempt ID.")
         }
         let rest = listed.filter { !(0..<count).contains(Int($0.part.name.part) ?? -1) }
-        if let meant, case let own = rest.filter({ $0.part.name.attempt == meant }), !own.isEmpty {
+        // Only what another attempt has written before this one began is known to be no share of this version.
+        let first = chosen.map(\.number).min() ?? 0
+        let shares = rest.filter { $0.part.name.attempt == meant || $0.number > first }
+        guard shares.isEmpty || allowIncomplete else {
             throw refusal(
-                "You have asked for \(count) parts, but the attempt '\(meant)' also has these", own,
-                "Correct the number of parts.")
+                "You have asked for \(count) parts, but '\(folder)' also has these", shares,
+                "Correct the number of parts, or leave them out with --allow-incomplete.")
         }
         let text = "These parts of '\(folder)' are not in the version: \(Self.list(rest.map(\.shownName)))."
-        return (chosen, rest.isEmpty ? [] : [PushWarning(.missingFiles, text)])
+        return (chosen, rest.isEmpty ? [] : [PushWarning(.leftOut, text)])
     }
 
     /// The parts that are named after these files.

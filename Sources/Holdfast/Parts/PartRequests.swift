@@ -58,7 +58,10 @@ enum PartRequests {
                         deadline: call.deadline
                     ) { (publication) async throws(HoldfastError) in
                         // Whoever commits may have more rights, so the manifest must name only the part's own chunks.
-                        _ = try await call.findings(for: &publication)
+                        let found = try await call.findings(for: &publication)?.1
+                        if asked.allowIncomplete == false, let refusal = found?.wholeness.ofPart.refusal {
+                            throw refusal
+                        }
                     }
                 }
                 return Nothing()

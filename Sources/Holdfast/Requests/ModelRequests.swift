@@ -102,7 +102,7 @@ enum ModelRequests {
                 if asked.version == nil, try await needsOwnVersion(asked, call) {
                     publication.reusesLatest = false
                 }
-                try await call.inspect(&publication)
+                try await call.inspect(&publication, allowingIncomplete: asked.allowIncomplete)
                 if asked.isRetired == true, call.parts.state.now.featureVersion >= FeatureVersion.fifth {
                     publication.marks.isRetired = true
                 }
@@ -238,6 +238,8 @@ struct PublishRequest: Codable, Sendable {
     var isRetired: Bool?
     /// As `Publication.needsListing`.
     var needsListing: Bool?
+    /// As `PushOptions.allowIncomplete`. Nil for the files of a version that exists somewhere, which are not judged again.
+    var allowIncomplete: Bool?
     /// As `Publication.ends`.
     var ends: Part.Folder?
     /// For `model.seal`: the part that the upload becomes.

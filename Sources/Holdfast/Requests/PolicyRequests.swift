@@ -70,10 +70,21 @@ extension Call {
 
     /// Adds those findings to a publication. If they break a policy, the error says more than the refusal at the apply
     /// could.
-    func inspect(_ publication: inout Publication) async throws(HoldfastError) {
+    ///
+    /// - Parameter allowingIncomplete: as `PublishRequest.allowIncomplete`.
+    func inspect(_ publication: inout Publication, allowingIncomplete: Bool?) async throws(HoldfastError) {
         guard let (model, found) = try await findings(for: &publication) else { return }
         let (name, keeper) = (publication.name, parts.chunks.keeper)
         if found.isLarge { try Manifest.checkLargeIsAllowed(featureVersion: parts.state.now.featureVersion) }
+        if let allowingIncomplete {
+            if !allowingIncomplete, let refusal = found.wholeness.refusal { throw refusal }
+            publication.notes.labels[VersionNotes.incompleteLabel] = found.wholeness.label
+            guard publication.notes.labels.count <= Limits.labelsMax else {
+                throw HoldfastError(
+                    .invalidArgument,
+                    "An incomplete version needs one of its \(Limits.labelsMax) labels. Leave one out.")
+            }
+        }
         publication.marks = found.marks
         if case .success(let signed) = found.signature { publication.signed = signed }
         guard let breach = parts.state.access.policies.breach(name, as: model.version, found.marks, publication.signed)

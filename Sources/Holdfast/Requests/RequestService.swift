@@ -194,6 +194,11 @@ final class RequestService: @unchecked Sendable {
         {
             throw HoldfastError(Refusal.rolloutsWait)
         }
+        if case .alias(let asked) = envelope.command, asked.allowsIncomplete, replica.raft.role == .leader,
+            state.now.featureVersion < FeatureVersion.sixth
+        {
+            throw HoldfastError(Refusal.needsUpgrade("An alias for an incomplete version", to: FeatureVersion.sixth))
+        }
         // Only the leader decides: another node's caller goes to the leader.
         if envelope.command.needsRoom, replica.raft.role == .leader,
             let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.members)

@@ -11,12 +11,12 @@ public struct PushWarning: Encodable, Sendable, Hashable {
         case emptyDirectory = "empty-directory"
         /// A pattern of `include` or `exclude` matches nothing.
         case unusedPattern = "unused-pattern"
-        /// The files themselves, or the notes of their download, name files that the version lacks.
+        /// The version may not load. Only a push with `allowIncomplete`, or a repair, has this warning.
+        case incomplete
+        /// The version lacks files of the model on the Hub, such as its weights in other formats.
         case missingFiles = "missing-files"
         /// A download into the directory has not ended, or a file has another size than was downloaded.
         case unfinishedDownload = "unfinished-download"
-        /// A file only stands in for the real one.
-        case placeholder
         /// The signature covers files that a push usually leaves out.
         case signedFiles = "signed-files"
         /// A file is stored, but its tensors cannot be listed or read one by one.

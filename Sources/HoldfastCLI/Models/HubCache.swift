@@ -61,6 +61,29 @@ struct HubCache {
         }
     }
 
+    /// Throws unless the snapshot is what people mean by the model's name alone: that of the branch main, with weights.
+    static func requireMain(_ entry: Entry, allowIncomplete: Bool) throws {
+        let folder = String(entry.path.dropLast("/snapshots/\(entry.commit)".count))
+        guard commit(of: "main", in: folder) == entry.commit else {
+            throw HoldfastError(
+                .invalidArgument,
+                "The cache lacks its branch main. It has the commit \(entry.commit), which may be that of a stranger's "
+                    + "pull request. To import it, name the model and add --revision \(entry.commit)")
+        }
+        // With a list of the commit's files, the push knows what is missing.
+        guard !allowIncomplete, status("\(folder)/trees/\(entry.commit).json") == nil else { return }
+        let texts = ["json", "txt", "md", "py", "jinja", "yaml", "yml", "model", "tiktoken", "gitattributes"]
+        let (own, fuller) = (try sizes(in: entry.path).keys.map(FileName.init), try fullerSnapshot(than: entry))
+        let other = fuller?.paths.first { FileName($0).isOfWeights }
+        guard own.allSatisfy({ texts.contains($0.ending) }), other != nil || own.contains(where: \.asksForWeights)
+        else { return }
+        let elsewhere = other.map { " The commit \(fuller?.commit ?? "") has '\($0)', and --revision takes that one." }
+        throw HoldfastError(
+            .invalidArgument,
+            "The cache has no weights of its branch main.\(elsewhere ?? "") Download them with 'hf download', or add "
+                + "--allow-incomplete.")
+    }
+
     /// The files of another snapshot that `entry` lacks, the largest first. Fetching a single file of a new commit
     /// makes a snapshot with only that file, and moves the branch to it.
     ///
@@ -102,8 +125,7 @@ struct HubCache {
 
     /// Without a revision, it is the snapshot of the branch main, or else the one that was downloaded last.
     private static func entry(_ name: String, in folder: String, revision: String?) throws -> Entry? {
-        let named = FileManager.default.contents(atPath: "\(folder)/refs/\(revision ?? "main")")
-            .map { String(decoding: $0, as: UTF8.self).filter { !$0.isWhitespace } }
+        let named = commit(of: revision ?? "main", in: folder)
         func time(_ commit: String) -> Int { status("\(folder)/snapshots/\(commit)")?.st_mtim.tv_sec ?? 0 }
         let commits = try commits(in: folder)
         var fitting = commits.filter { $0 == named }
@@ -123,6 +145,11 @@ struct HubCache {
         return Entry(
             name: name, commit: commit, path: path, files: files.count, bytes: files.values.reduce(0, &+),
             unfinished: try names(in: "\(folder)/blobs").contains { $0.hasSuffix(".incomplete") })
+    }
+
+    private static func commit(of ref: String, in folder: String) -> String? {
+        FileManager.default.contents(atPath: "\(folder)/refs/\(ref)")
+            .map { String(decoding: $0, as: UTF8.self).filter { !$0.isWhitespace } }
     }
 
     private static func commits(in folder: String) throws -> [String] {

@@ -43,6 +43,8 @@ struct ModelAliasCommand: ParsableCommand {
         @Flag(help: "Only if the alias does not exist yet.")
         var ifAbsent = false
         @OptionGroup
+        var incomplete: IncompleteOption
+        @OptionGroup
         var followers: TogetherArguments
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
@@ -62,8 +64,10 @@ struct ModelAliasCommand: ParsableCommand {
             let condition = ifAbsent ? .absent : named.condition
             try await global.changeAlias { store in
                 followers.together
-                    ? try await followers.set(words[1], of: words[0], to: words[2], if: condition, in: store, global)
-                    : try await store.setAlias(words[1], of: words[0], to: words[2], if: condition)
+                    ? try await followers.set(
+                        words[1], of: words[0], to: words[2], if: condition, incomplete, in: store, global)
+                    : try await store.setAlias(
+                        words[1], of: words[0], to: words[2], if: condition, allowIncomplete: incomplete.isAllowed)
             }
         }
     }

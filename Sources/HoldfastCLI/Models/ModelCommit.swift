@@ -9,12 +9,12 @@ struct ModelCommit: AsyncParsableCommand {
         abstract: "Publish the parts that several writers have pushed.",
         discussion: """
             Each writer pushes its files with --folder and --part. The commit joins them into one new version with \
-            the label 'folder', and sends no weights. It publishes nothing if a part is missing, or if the parts may \
-            be from two attempts.
+            the label 'folder', and sends no weights. It publishes nothing if a part is missing or left over, if the \
+            parts are from two attempts, or if their files do not make a whole model.
 
             Example:
-              holdfast model push team/run ./shard --folder step-100 --part 0
-              holdfast model commit team/run --folder step-100 --parts 1
+              holdfast model push team/run ./shard --folder step-100 --part 0 --attempt job-7
+              holdfast model commit team/run --folder step-100 --parts 1 --attempt job-7
             """)
 
     @OptionGroup
@@ -30,6 +30,8 @@ struct ModelCommit: AsyncParsableCommand {
     var files = false
     @OptionGroup
     var older: KeepOptions
+    @OptionGroup
+    var incomplete: IncompleteOption
     @OptionGroup
     var notes: NoteOptions
     @OptionGroup(title: "Global options")
@@ -48,7 +50,8 @@ struct ModelCommit: AsyncParsableCommand {
                 return try await store.commit(target, folder: folder, files: lengths, message: message, labels: labels)
             }
             return try await store.commit(
-                target, folder: folder, parts: parts, attempt: attempt, message: message, labels: labels)
+                target, folder: folder, parts: parts, attempt: attempt, message: message, labels: labels,
+                allowIncomplete: incomplete.isAllowed)
         }
         let model = result.model
         try await older.apply(after: result, global: global).print(
@@ -70,7 +73,7 @@ struct PartOptions: ParsableArguments {
     var folder: String?
     @Option(help: ArgumentHelp("The number of this part, from 0.", valueName: "n"))
     var part: Int?
-    @Option(help: ArgumentHelp("The run of the job. A commit refuses parts that differ in it.", valueName: "id"))
+    @Option(help: ArgumentHelp("The run of the job, such as its ID. Every part needs it.", valueName: "id"))
     var attempt: String?
 
     func validate() throws {

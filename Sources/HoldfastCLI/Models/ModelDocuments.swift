@@ -13,6 +13,7 @@ struct PublishedDocument: Encodable {
     var wireBytes: UInt64
     var unchanged: Bool
     var upload: String
+    var incomplete: String?
     /// What `--keep` has deleted.
     var deleted: DeletionDocument?
 
@@ -26,6 +27,7 @@ struct PublishedDocument: Encodable {
         wireBytes = result.wireBytes
         unchanged = result.isUnchanged
         upload = result.upload
+        incomplete = result.model.incomplete
     }
 }
 
@@ -85,6 +87,7 @@ struct VersionDocument: Encodable {
     var chunks: Int
     var publishedMilliseconds: UInt64
     var retired: Bool
+    var incomplete: String?
     var freedAfterMilliseconds: UInt64?
     var signers: [String]?
     var ownBytes: UInt64?
@@ -104,6 +107,7 @@ struct VersionDocument: Encodable {
         chunks = model.chunks
         publishedMilliseconds = model.publishedMilliseconds
         retired = model.retired
+        incomplete = model.incomplete
         freedAfterMilliseconds = model.freedAfterMilliseconds
         self.ownBytes = ownBytes
     }
@@ -140,6 +144,7 @@ struct ModelDocument: Encodable {
     var chunks: Int
     var publishedMilliseconds: UInt64
     var retired: Bool
+    var incomplete: String?
     var ownBytes: UInt64?
     var files: [FileDocument]
     var tensors: Int
@@ -162,6 +167,7 @@ struct ModelDocument: Encodable {
         chunks = version.chunks
         publishedMilliseconds = version.publishedMilliseconds
         retired = version.retired
+        incomplete = version.incomplete
         self.ownBytes = ownBytes
         files = model.files.map { FileDocument($0) }
         tensors = model.tensors.count

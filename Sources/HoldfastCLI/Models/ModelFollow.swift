@@ -71,6 +71,8 @@ struct ModelFollow: AsyncParsableCommand {
     var once = false
     @Flag(help: "Follow a standby without asking the primary.")
     var stale = false
+    @OptionGroup
+    var incomplete: IncompleteOption
     @Flag(help: .hidden)
     var untilEndOfInput = false
     @OptionGroup(title: "Global options")
@@ -93,6 +95,7 @@ struct ModelFollow: AsyncParsableCommand {
         var options = Follower.Options()
         (options.layout, options.name) = (layout ?? .plain, name)
         (options.endsWhenReady, options.allowsStale) = (once, stale)
+        options.allowIncomplete = incomplete.isAllowed
         options.renewStore = { try await connection.renewed() }
         (options.group, options.runsOnSwitchAtStart, options.isGuest) = (
             group, execAtStart, untilEndOfInput && exec == nil && check == nil

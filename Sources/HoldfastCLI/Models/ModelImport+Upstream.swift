@@ -51,6 +51,7 @@ extension ModelImport {
                     var options = PushOptions(
                         version: reference.version, message: Upstream.message, labels: found.labels)
                     options.allowsCredentials = true  // The upstream has published these files already.
+                    options.allowIncomplete = incomplete.isAllowed
                     report(
                         try await Progress.showing("import \(name)", json: global.json) { [options] progress in
                             try await store.push(
@@ -59,7 +60,8 @@ extension ModelImport {
                 } else {
                     let fetched = try await Progress.showing("import \(name)", json: global.json) { progress in
                         try await hub.fetch(
-                            name, at: revision, into: store, where: wants, progress: { progress.update($0) })
+                            name, at: revision, into: store, allowIncomplete: incomplete.isAllowed, where: wants,
+                            progress: { progress.update($0) })
                     }
                     if let whole = fetched.whole {
                         report(whole, hasMoved: fetched.hasMoved)

@@ -42,6 +42,8 @@ struct ModelImport: AsyncParsableCommand {
     var target: String?
     @OptionGroup
     var selection: SelectionOptions
+    @OptionGroup
+    var incomplete: IncompleteOption
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
@@ -97,6 +99,8 @@ struct ModelImport: AsyncParsableCommand {
         var options = PushOptions(
             version: reference.version, message: Upstream.message, labels: ["hf-commit": model.commit])
         selection.apply(to: &options)
+        options.allowIncomplete = incomplete.isAllowed
+        if revision == nil { try HubCache.requireMain(model, allowIncomplete: incomplete.isAllowed) }
         let fuller = try HubCache.fullerSnapshot(than: model)
         let changed = try HubCache.changedFiles(
             of: model, where: try FileSelection(include: selection.include, exclude: selection.exclude).wants)

@@ -57,6 +57,8 @@ struct ModelRollout: ParsableCommand {
         var skipSilent = false
         @Flag(help: "Return as soon as the rollout has started.")
         var noWait = false
+        @OptionGroup
+        var incomplete: IncompleteOption
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -64,6 +66,7 @@ struct ModelRollout: ParsableCommand {
             var options = RolloutOptions()
             (options.atOnce, options.soak) = (atOnce ?? options.atOnce, soak ?? options.soak)
             (options.deadline, options.skipsSilent) = (deadline ?? options.deadline, skipSilent)
+            options.allowIncomplete = incomplete.isAllowed
             let status = try await global.withStore { store in
                 let started = try await store.startRollout(
                     subject.alias, of: subject.name, to: version, options: options)

@@ -82,11 +82,13 @@ struct TogetherArguments: ParsableArguments {
 
     /// Moves the alias, and shows what it waits for.
     func set(
-        _ alias: String, of name: String, to version: String, if condition: ModelAlias.Condition?, in store: Store,
+        _ alias: String, of name: String, to version: String, if condition: ModelAlias.Condition?,
+        _ incomplete: IncompleteOption, in store: Store,
         _ global: GlobalOptions
     ) async throws -> ModelEvent {
         var options = TogetherOptions()
         (options.expected, options.condition, options.skipsSilent) = (Int(expect ?? 0), condition, skipSilent)
+        options.allowIncomplete = incomplete.isAllowed
         if !global.failsFast { options.timeout = .milliseconds(try global.timeoutMilliseconds()) }
         let (line, began) = (global.json ? nil : WaitingLine(for: "the followers"), ContinuousClock.now)
         defer { line?.update(nil) }

@@ -26,9 +26,13 @@ struct ModelShow: AsyncParsableCommand {
         let version = found.version
         StandardOutput.line("\(version.reference)\(version.retired ? " (retired)" : "")")
         let facts = [
+            ("incomplete", version.incomplete ?? ""),
             ("aliases", version.aliases.joined(separator: ", ")),
             ("message", version.message),
-            ("labels", version.labelWords.joined(separator: ", ")),
+            (
+                "labels",
+                version.labelWords.filter { !$0.hasPrefix(ModelVersion.incompleteLabel + "=") }.joined(separator: ", ")
+            ),
             ("published", Units.time(milliseconds: version.publishedMilliseconds)),
             ("signed by", version.signers == [] ? "no key that the policy trusts now" : version.signerWords),
             ("revision", "\(version.revision)"),

@@ -50,6 +50,8 @@ struct ModelPush: AsyncParsableCommand {
     @OptionGroup
     var selection: SelectionOptions
     @OptionGroup
+    var incomplete: IncompleteOption
+    @OptionGroup
     var notes: NoteOptions
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
@@ -70,6 +72,7 @@ struct ModelPush: AsyncParsableCommand {
             message: notes.message ?? "",
             labels: try notes.labels())
         selection.apply(to: &options)
+        options.allowIncomplete = incomplete.isAllowed
         options.base = try base.map(ModelReference.init(parsing:))
         let streams = stream ? try FramedFiles.sources() : nil
         try share.apply(to: &options, streams: streams)

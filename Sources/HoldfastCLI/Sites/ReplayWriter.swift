@@ -40,7 +40,7 @@ struct ReplayWriter {
         let condition: ModelAlias.Condition = model.theirs.aliases[alias].map { .names($0) } ?? .absent
         let target = model.own.aliases[alias]
         if let target {
-            try await store.setAlias(alias, of: model.name, to: target, if: condition)
+            try await store.setAlias(alias, of: model.name, to: target, if: condition, allowIncomplete: true)
         } else {
             try await store.deleteAlias(alias, of: model.name, if: condition)
         }
@@ -109,6 +109,7 @@ struct ReplayWriter {
         }
         var options = PushOptions(version: version.version, message: version.message, labels: labels)
         (options.isRetired, options.ifLatest, options.isCopy) = (version.retired, ifLatest, ifLatest != nil)
+        options.isStored = true
         // This takes a second client: one that has gone to the primary would not find the chunks.
         return try await global.withStore { [options] here in
             let source = try await here.open(version)

@@ -18,6 +18,8 @@ package struct GGUFHeader: Sendable {
     package var hasTrailingBytes = false
     /// Why `tensors` is empty although the metadata was read, as a part of a sentence.
     package var absence: String?
+    /// Whether the file ends before its table or its tensors do, although their types may not be those of ggml.
+    package var isCut = false
 
     /// Whether a file of this path is read as GGUF.
     package static func isNamed(_ path: String) -> Bool { path.utf8.suffix(5).elementsEqual(".gguf".utf8) }
@@ -76,7 +78,7 @@ package struct GGUFHeader: Sendable {
             guard tensor.offset >= end else { throw reader.fault("\(what) overlaps the tensor before it") }
             guard dataStart <= fileBytes, tensor.offset <= fileBytes - dataStart,
                 tensor.bytes <= fileBytes - dataStart - tensor.offset
-            else { throw reader.fault("the file ends before \(what) does") }
+            else { throw reader.end("before \(what) does") }
             end = tensor.offset + tensor.bytes
             tensors[index].offset += dataStart
         }
@@ -96,6 +98,7 @@ private struct GGUFReader {
     var windowStart: UInt64 = 0
     var hasTemplate = false
     var isBigEndian = false
+    var isCut = false
     /// Whether the metadata has a value of an unknown type.
     var hasUnknownValue = false
     /// The type of the last tensor.
@@ -114,9 +117,15 @@ private struct GGUFReader {
         TensorTable.damage(reason, of: file, format: "GGUF")
     }
 
+    /// The fault of a file that ends too early.
+    mutating func end(_ place: String) -> HoldfastError {
+        isCut = true
+        return fault("the file ends \(place)")
+    }
+
     /// What the metadata says, without a table.
     func header(without absence: String) -> GGUFHeader {
-        GGUFHeader(tensors: [], hasTemplate: hasTemplate, hasTrailingBytes: true, absence: absence)
+        GGUFHeader(tensors: [], hasTemplate: hasTemplate, hasTrailingBytes: true, absence: absence, isCut: isCut)
     }
 
     /// Passes the metadata, and returns the alignment of the tensors' data.
@@ -166,7 +175,7 @@ private struct GGUFReader {
         try skip(UInt64(count))
         if position > windowStart + UInt64(window.count) {
             (window, windowStart) = (try source(Self.windowBytes, start), start)
-            guard window.count >= count else { throw fault("the file ends inside its header") }
+            guard window.count >= count else { throw end("inside its header") }
         }
         return window[Int(start - windowStart)..<Int(position - windowStart)]
     }
@@ -197,7 +206,7 @@ private struct GGUFReader {
 
     /// Keeps (2).
     private mutating func skip(_ bytes: UInt64) throws(HoldfastError) {
-        guard bytes <= fileBytes - position else { throw fault("the file ends inside its header") }
+        guard bytes <= fileBytes - position else { throw end("inside its header") }
         position += bytes
         guard position <= ModelLimits.headerBytesMax else { throw fault("its header is longer than 100 MB") }
     }

@@ -46,7 +46,9 @@ package final class Inspection {
     }
 
     /// What each file is. Throws if the manifest describes other tensors than the files have.
-    package func marks() throws(HoldfastError) -> [FileMark] {
+    ///
+    /// - Parameter check: sees each file too, while its chunks are at hand.
+    package func marks(alongside check: WholenessCheck? = nil) throws(HoldfastError) -> [FileMark] {
         var rest = manifest.tensors[...]
         for (index, file) in manifest.files.enumerated() {
             let claimed = rest.prefix { $0.file == index }
@@ -60,7 +62,8 @@ package final class Inspection {
             }
         }
         return try manifest.files.map { file throws(HoldfastError) in
-            try examiner.mark(of: bytes(of: file), named: file.path)
+            try check?.look(at: bytes(of: file), path: file.path, hasTable: file.kind != .plain)
+            return try examiner.mark(of: bytes(of: file), named: file.path)
         }
     }
 

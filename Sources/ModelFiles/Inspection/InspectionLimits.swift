@@ -27,6 +27,15 @@ package enum InspectionLimits {
     static let wholeBytesMax = 16 << 20
     /// Files of one version whose headers a reader fetches, because the manifest lacks their tensors.
     static let headersMax = 1_000
+    /// The longest index of shards that is read. One of 200,000 tensors has about 20 MB.
+    static let indexBytesMax = 64 << 20
+    /// Findings against one version, and the files that one finding names.
+    static let findingsMax = 100
+    /// What each file adds to the work that may go into the verdict on a version, and what an index costs besides its bytes.
+    static let workOfFileBytes = 2 << 10
+    static let workOfIndexBytes = 1 << 20
+    /// Files of a folder among which weights are looked for.
+    static let neighboursMax = 1_000
     /// Archives inside each other.
     static let archiveDepthMax = 2
     /// Nesting of a JSON file.

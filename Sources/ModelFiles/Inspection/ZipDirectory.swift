@@ -54,7 +54,8 @@ enum ZipDirectory {
         self = .members(members)
     }
 
-    private static func lastEndRecord(in tail: [UInt8]) -> Int? {
+    /// Where the last record begins that may end an archive.
+    static func lastEndRecord(in tail: [UInt8]) -> Int? {
         tail.withUnsafeBytes { bytes in
             guard let base = bytes.baseAddress else { return nil }
             var (from, last) = (0, Int?.none)

@@ -9,6 +9,10 @@ internal import HoldfastBase
 ///     models--NAME/blobs/HASH              .cache/huggingface/download/…
 struct HubNotes: Sendable {
     private(set) var warnings: [PushWarning] = []
+    /// The Hub's weights that a download lacks, if it has none in their place.
+    private(set) var missingWeights: [String] = []
+    /// The large files that are shorter than on the Hub.
+    private(set) var shorter: Set<String> = []
     /// The SHA-256 that a file of the cache must have, in hex, by its place in the listing. Files elsewhere have none,
     /// because their owner may have changed them on purpose.
     private(set) var digests: [Int: String] = [:]
@@ -52,20 +56,20 @@ struct HubNotes: Sendable {
         // The rest is about a whole snapshot.
         guard parts.count == place + 3, !listing.isSingle else { return }
         let model = try DirectoryHandle(path: parts[...place].joined(separator: "/"))
-        try noteUnfinished(in: Self.directory("blobs", in: model), at: "")
+        let isUnfinished = try noteUnfinished(in: Self.directory("blobs", in: model), at: "")
         guard let tree = try Self.directory("trees", in: model)?.json(Tree.self, in: parts[place + 2] + ".json") else {
             return
         }
         for (index, file) in listing.files.enumerated() where digests[index] == nil {
             digests[index] = tree.files[file.path]?.sha256
         }
-        compare(listing, with: tree, at: "") { (_, _) in true }
+        compare(listing, with: tree, at: "", isCache: true, isUnfinished: isUnfinished)
     }
 
     private mutating func readNotes(at path: String, _ listing: FolderListing) throws(HoldfastError) {
         let notes = try DirectoryHandle(path: "\(listing.root.path)/\(path)")
         let prefix = String(path.dropLast(Clutter.hubNotes.count))
-        try noteUnfinished(in: Self.directory("download", in: notes), at: prefix)
+        let isUnfinished = try noteUnfinished(in: Self.directory("download", in: notes), at: prefix)
         guard let trees = try Self.directory("trees", in: notes) else { return }
         var newest: (time: (Int, Int), name: String) = ((.min, 0), "")
         for name in try trees.names() where name.hasSuffix(".json") {
@@ -75,37 +79,52 @@ struct HubNotes: Sendable {
             newest = ((time.tv_sec, time.tv_nsec), name)
         }
         guard !newest.name.isEmpty, let tree = try trees.json(Tree.self, in: newest.name) else { return }
-        // People edit the small files here.
-        compare(listing, with: tree, at: prefix) { file, bytes in file.sha256 != nil && bytes < file.size }
+        compare(listing, with: tree, at: prefix, isCache: false, isUnfinished: isUnfinished)
     }
 
     private mutating func compare(
-        _ listing: FolderListing, with tree: Tree, at prefix: String, isSuspect: (Tree.File, UInt64) -> Bool
+        _ listing: FolderListing, with tree: Tree, at prefix: String, isCache: Bool, isUnfinished: Bool
     ) {
         var (missing, resized) = ([String](), [String]())
         for (name, file) in tree.files where listing.selection.wants(prefix + name) {
             var status = stat()
             if stat("\(listing.root.path)/\(prefix)\(name)", &status) != 0 {
                 missing.append(prefix + name)
-            } else if case let bytes = FileIdentity(status).bytes, bytes != file.size, isSuspect(file, bytes) {
-                resized.append(prefix + name)
+            } else if case let bytes = FileIdentity(status).bytes, bytes != file.size {
+                // People edit the small files of a folder.
+                if isCache {
+                    resized.append(prefix + name)
+                } else if file.sha256 != nil, bytes < file.size {
+                    shorter.insert(prefix + name)
+                }
             }
         }
         // The largest come first, because they matter most and a message names only a few.
         func size(_ path: String) -> UInt64 { tree.files[String(path.dropFirst(prefix.count))]?.size ?? 0 }
         missing.sort { (size($1), $0) < (size($0), $1) }
+        // Loaders fetch only one of the formats, and people fetch a tokenizer alone.
+        let own = listing.files.lazy.map(\.path).filter { $0.hasPrefix(prefix) }.map(FileName.init)
+        let (folders, served) = (Set(own.map(\.folder)), Set(own.filter(\.isOfWeights).map(\.folder)))
+        let lacksAll = served.isEmpty && (isCache || isUnfinished || own.contains(where: \.asksForWeights))
+        missingWeights += missing.map(FileName.init).filter {
+            $0.isOfWeights && (lacksAll || isUnfinished && folders.contains($0.folder) && !served.contains($0.folder))
+        }.map(\.path)
         warnings += [
             PushWarning(.missingFiles, "These files of the model on the Hub are missing from this version", missing),
             PushWarning(.unfinishedDownload, "These files have another size than on the Hub", resized.sorted()),
         ].compactMap { $0 }
     }
 
-    private mutating func noteUnfinished(in directory: DirectoryHandle?, at prefix: String) throws(HoldfastError) {
-        guard let directory, let path = try Self.unfinished(in: directory, depth: 0) else { return }
+    /// Returns whether a download has left a file.
+    private mutating func noteUnfinished(in directory: DirectoryHandle?, at prefix: String) throws(HoldfastError)
+        -> Bool
+    {
+        guard let directory, let path = try Self.unfinished(in: directory, depth: 0) else { return false }
         warnings.append(
             PushWarning(
                 .unfinishedDownload, "A download is unfinished, so files may be missing. It has left '\(path)'.",
                 paths: prefix.isEmpty ? [] : [String(prefix.dropLast())]))
+        return true
     }
 
     private static func unfinished(in directory: DirectoryHandle, depth: Int) throws(HoldfastError) -> String? {

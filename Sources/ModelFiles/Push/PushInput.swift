@@ -56,6 +56,14 @@ package struct FileLayout: Sendable {
 extension FileLayout {
     /// Reads the header, if the path names a format that has one. Throws `invalidArgument` for a damaged file.
     init(path: String, bytes: UInt64, from source: @escaping GGUFHeader.Source) throws(HoldfastError) {
+        // Otherwise the error would speak of a header that is too long.
+        if bytes < FileEnd.headBytes, SafetensorsHeader.isNamed(path) || GGUFHeader.isNamed(path),
+            let fault = StandIn.fault(ofPointer: try source(Int(bytes), 0))
+        {
+            throw HoldfastError(
+                .invalidArgument, "'\(path)' \(fault)",
+                details: ["file": path, TensorTable.faultDetail: "it is a pointer"])
+        }
         let table = try TensorTable(path: path, fileBytes: bytes, from: source)
         self.init(
             path: path, bytes: bytes, kind: table.kind, tensors: table.tensors, notes: table.notes,

@@ -24,6 +24,8 @@ package struct PushPlan: Sendable {
     package private(set) var totalBytes: UInt64 = 0
     /// What is left out, and what seems to be wrong with the files.
     package private(set) var warnings: [PushWarning]
+    /// What the files say against the version.
+    package private(set) var wholeness = Wholeness()
     /// Whether the manifest will need the second format.
     package private(set) var isLarge = false
     /// It has the same files, in the same order.
@@ -46,15 +48,11 @@ package struct PushPlan: Sendable {
             let sentences = ["There is nothing to push: '\(path)' holds no files\(what)."] + warnings.map(\.message)
             throw HoldfastError(.invalidArgument, sentences.joined(separator: " "))
         }
-        var pointers: [(path: String, kind: MissingParts.PointerKind)] = []
-        for entry in listing.files {
-            if let kind = try add(entry) { pointers.append((entry.path, kind)) }
-        }
-        if let kind = pointers.first?.kind {
-            let refusal = MissingParts.refusal(of: pointers.filter { $0.kind == kind }.map(\.path), kind)
-            throw listing.isSingle ? refusal : refusal.offeringToExclude
-        }
-        warnings += try MissingParts.warnings(of: listing) + hubNotes.warnings
+        let check = WholenessCheck(listing.files.map { ($0.path, $0.identity.bytes) })
+        for entry in listing.files { try add(entry, check) }
+        wholeness = check.verdict()
+        wholeness.note(missing: hubNotes.missingWeights, "from this download. Fetch the rest with 'hf download'.")
+        warnings += hubNotes.warnings
         try measure()
     }
 
@@ -158,8 +156,8 @@ package struct PushPlan: Sendable {
         return whole.finish()
     }
 
-    /// Plans one file, unless it is only a pointer to the real one.
-    private mutating func add(_ entry: FolderListing.File) throws(HoldfastError) -> MissingParts.PointerKind? {
+    /// Plans one file, and shows it to `check`.
+    private mutating func add(_ entry: FolderListing.File, _ check: WholenessCheck) throws(HoldfastError) {
         let opened: OpenModelFile
         do throws(HoldfastError) {
             let (directory, name) = try root.parent(of: entry.path)
@@ -168,21 +166,18 @@ package struct PushPlan: Sendable {
             throw error.code == .permissionDenied && !listing.isSingle ? error.offeringToExclude : error
         }
         let bytes = entry.identity.bytes
-        if bytes < MissingParts.pointerBytesMax,
-            let kind = MissingParts.pointerKind(of: try opened.read(count: Int(bytes), at: 0))
-        {
-            return kind
-        }
         if !listing.selection.allowsCredentials { try CredentialScan.check(opened, at: entry.path) }
         // The cuts of a huge sparse file would fill the memory.
         try Manifest.check(totalBytes + bytes, "bytes", atMost: ModelLimits.modelBytesMax)
         let layout = try FileLayout(path: entry.path, bytes: bytes, from: opened.read(count:at:))
+        try check.look(
+            at: FileBytes(count: bytes, source: opened.read(count:at:)), path: entry.path,
+            hasTable: layout.kind != .plain, isShorterThanOnHub: hubNotes.shorter.contains(entry.path))
         if let warning = layout.warning { warnings.append(warning) }
         if layout.kind == .plain, try ZipCuts.apply(to: opened, bytes: bytes) { archives.append(files.count) }
         if chf_may_hide_writes(opened.descriptor) == 1 { writable.insert(files.count) }
         files.append(File(path: entry.path, identity: entry.identity, layout: layout))
         totalBytes += bytes
-        return nil
     }
 }
 

@@ -15,8 +15,6 @@ package final class StreamPlan: Sendable {
         var layout: FileLayout?
         /// If this is false, `bytes` is 0, and the reader finds the end.
         var isSized = true
-        /// A gateway only warns of a pointer of Git LFS, because its client may mean to store one.
-        var refusesPointer = false
         /// False for a copy, whose bytes the cluster has already.
         var refusesCredentials = false
     }
@@ -46,7 +44,6 @@ package final class StreamPlan: Sendable {
         var spool: SpoolOrigin?
         for (plan, isSized) in planned {
             var file = plan
-            file.refusesPointer = readsOnce
             if allowsCredentials { file.refusesCredentials = false }
             if file.refusesCredentials, Clutter.isAmongCredentials(file.path) {
                 throw CredentialScan.refusal(of: file.path, "is a usual place for credentials")

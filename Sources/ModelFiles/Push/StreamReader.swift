@@ -103,13 +103,7 @@ final class StreamReader: PushReader {
             return head.getBytes(at: head.readerIndex + start, length: length) ?? []
         }
         do throws(HoldfastError) {
-            var layout = try FileLayout(path: file.path, bytes: file.bytes, from: source)
-            if file.bytes < MissingParts.pointerBytesMax, let kind = MissingParts.pointerKind(of: Array(buffer: head)) {
-                if file.refusesPointer { throw MissingParts.refusal(of: [file.path], kind) }
-                let text = "'\(file.path)' is a \(kind.tool) pointer, and not the file itself."
-                layout.warning = PushWarning(.placeholder, text, paths: [file.path])
-            }
-            return layout
+            return try FileLayout(path: file.path, bytes: file.bytes, from: source)
         } catch {
             guard error == headerGoesOn else { throw error }
             return nil

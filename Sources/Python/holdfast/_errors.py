@@ -104,7 +104,8 @@ _METHODS = {"tensor list": "tensors", "model alias list": "versions", "model ali
             "model serving": "serving", "model list": "versions"}
 _FLAGS = {
     **{f"--{name}": f"{name.replace('-', '_')}=True"
-       for name in ("allow-credentials", "follow-links", "force", "now", "together", "skip-silent")},
+       for name in ("allow-credentials", "allow-incomplete", "follow-links", "force",
+                    "now", "together", "skip-silent")},
     **{f"--{name}": f"the argument {name}"
        for name in ("attempt", "exclude", "expect", "file", "folder", "include", "keep", "layout", "message", "part",
                     "parts", "timeout")},

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+_INCOMPLETE = "holdfast.incomplete"
+
 
 @dataclass(frozen=True)
 class Version:
@@ -25,9 +27,15 @@ class Version:
         """NAME@VERSION."""
         return f"{self.name}@{self.version}"
 
+    @property
+    def incomplete(self) -> str | None:
+        """Why the version may not load, if its push has found a reason."""
+        return self.labels.get(_INCOMPLETE)
+
 
 def version_from(row: Mapping[str, Any]) -> Version:
-    return Version(row["name"], row["version"], row["root"], row["bytes"], row["labels"], tuple(row["aliases"]),
+    labels = {**row["labels"], _INCOMPLETE: row["incomplete"]} if "incomplete" in row else row["labels"]
+    return Version(row["name"], row["version"], row["root"], row["bytes"], labels, tuple(row["aliases"]),
                    row["message"], row["revision"])
 
 

@@ -62,7 +62,7 @@ class Store:
     def push(self, name: str, source: Source, *, files: Files = (), labels: Mapping[str, object] | None = None,
              message: str | None = None, include: Sequence[str] = (), exclude: Sequence[str] = (),
              base: Reference | None = None, keep: int | None = None, now: bool = False,
-             follow_links: bool = False, allow_credentials: bool = False,
+             follow_links: bool = False, allow_credentials: bool = False, allow_incomplete: bool = False,
              progress: bool | None = None) -> Version:
         """Publishes a directory, a file, a dict of arrays or a module as NAME@VERSION, or as the next version of NAME.
 
@@ -71,7 +71,8 @@ class Store:
         names to paths or bytes. Only bytes that the store lacks are sent. If nothing has changed, the result is the
         version that exists. `include` and `exclude` are patterns for the files of a directory, such as "*.bin", or
         else for the names of tensors. A link that leaves the directory needs `follow_links`, and a file that seems to
-        hold a token or a private key needs `allow_credentials`.
+        hold a token or a private key needs `allow_credentials`. A model with a cut or missing file raises
+        InvalidArgument, unless you give `allow_incomplete`.
 
         A standby gets the new version as its difference to the newest one of NAME, or to `base`, such as the model
         that a fine-tune began with. With `keep`, all but the newest so many versions are then deleted, except those
@@ -80,6 +81,7 @@ class Store:
         """
         texts, options = _publishing(labels, message, keep, now)
         options += option("base", base and _text(base)) + _taking(follow_links, allow_credentials)
+        options += ["--allow-incomplete"] * allow_incomplete
         row = self._push(name, source, options, "model.safetensors", files, include, exclude, progress)
         version = version_from({"labels": texts, "aliases": (), "message": message or "", **row})
         if row["unchanged"]:
@@ -96,28 +98,29 @@ class Store:
 
     def push_part(self, name: str, source: Source, *, folder: str, part: int, attempt: str | None = None,
                   files: Files = (), include: Sequence[str] = (), exclude: Sequence[str] = (),
-                  follow_links: bool = False, allow_credentials: bool = False,
+                  follow_links: bool = False, allow_credentials: bool = False, allow_incomplete: bool = False,
                   progress: bool | None = None) -> Part:
         """Stores one writer's share of a version, which nobody sees until commit(). Parts count from 0, as ranks do.
 
-        `attempt` names this run of the job, so that no part of a crashed run fills a gap. The other arguments are as
-        for push(), but the tensors of part 3 become model-00003.safetensors.
+        Every part needs `attempt`, which names this run of the job, so that no part of a crashed run fills a gap. The
+        other arguments are as for push(), but the tensors of part 3 become model-00003.safetensors.
         """
         options = option("folder", folder) + option("part", part := operator.index(part)) + option("attempt", attempt)
-        options += _taking(follow_links, allow_credentials)
+        options += _taking(follow_links, allow_credentials) + ["--allow-incomplete"] * allow_incomplete
         row = self._push(name, source, options, f"model-{part:05}.safetensors", files, include, exclude, progress)
         return Part(row["name"], row["folder"], row["part"], row.get("attempt"), row["bytes"], row["newBytes"])
 
     def commit(self, name: str, *, folder: str, parts: int, attempt: str | None = None,
                labels: Mapping[str, object] | None = None, message: str | None = None, keep: int | None = None,
-               now: bool = False) -> Version:
+               now: bool = False, allow_incomplete: bool = False) -> Version:
         """Publishes the parts 0 to `parts` - 1 of a folder as a new version, with the label `folder`.
 
-        It raises NotFound if a part is missing, and Conflict if the parts may be from different attempts. The other
+        It raises NotFound if a part is missing, and Conflict if one is left over or from another attempt. The other
         arguments are as for push().
         """
         texts, options = _publishing(labels, message, keep, now)
         options += option("folder", folder) + option("parts", parts) + option("attempt", attempt)
+        options += ["--allow-incomplete"] * allow_incomplete
         log_warnings(row := self._run("model commit", options, name, is_write=True))
         return version_from({"labels": {**texts, "folder": folder}, "aliases": (), "message": message or "", **row})
 
@@ -132,7 +135,8 @@ class Store:
 
     def follow(self, reference: Reference, directory: Path, *, layout: Literal["plain", "hf", "triton"] = "plain",
                stale: bool = False, progress: bool | None = None, check: Callable[[Model], object] | None = None,
-               check_every: float | None = None, name: str | None = None, group: str | None = None) -> Following:
+               check_every: float | None = None, name: str | None = None, group: str | None = None,
+               allow_incomplete: bool = False) -> Following:
         """Keeps a directory in step with NAME@ALIAS, and yields each version when all its files are there.
 
         Many processes can follow the same name in one directory, and share one copy. If the directory has a version,
@@ -141,13 +145,14 @@ class Store:
 
         `check(model)` runs in a thread before a version is yielded. Unless it returns True or None, no process gets
         that version. It then runs every `check_every` seconds (5). A refusal or three failures in a row undo a rollout.
-        `name` and `group` are those of the follower, if this process runs it.
+        `name` and `group` are those of the follower, if this process runs it. So is `allow_incomplete`, without which
+        it takes no version that is `incomplete`.
         """
         self._require_open()
         if check is not None and (not callable(check) or inspect.iscoroutinefunction(check)):
             raise InvalidArgument("check must be a plain function that takes a Model.")
         options = ["--stale"] * stale + option("check-every", check_every)
-        options += option("name", name) + option("group", group)
+        options += option("name", name) + option("group", group) + ["--allow-incomplete"] * allow_incomplete
         place = Directory(_text(reference), absolute(directory), layout)
         if not place.current(place.state()):
             self._require_target(place, stale)
@@ -170,15 +175,16 @@ class Store:
 
     def set_alias(self, name: str, alias: str, version: str | int | Version, *, together: bool = False,
                   expect: int | None = None, skip_silent: bool = False, timeout: float | None = None,
-                  if_version: str | int | None = None) -> AliasMove:
+                  if_version: str | int | None = None, allow_incomplete: bool = False) -> AliasMove:
         """Makes an alias, or moves it. With `if_version`, it raises Conflict unless the alias names that version.
 
         With `together`, it first waits until all followers, and at least `expect` of them, have the version's files.
         After `timeout` seconds, else the store's timeout, else ten minutes, it raises Unavailable. The alias
-        ALIAS-next then stays. `skip_silent` leaves out silent followers.
+        ALIAS-next then stays. `skip_silent` leaves out silent followers. A version that is `incomplete` raises
+        Conflict, unless you give `allow_incomplete`.
         """
         options = ["--together"] * together + ["--skip-silent"] * skip_silent + option("expect", expect)
-        options += option("timeout", timeout) + option("if", if_version)
+        options += option("timeout", timeout) + option("if", if_version) + ["--allow-incomplete"] * allow_incomplete
         return _move(self._run("model alias set", options, name, alias, _word(name, version), is_write=True))
 
     def rollback(self, name: str, alias: str, *, if_version: str | int | None = None) -> AliasMove:
@@ -187,7 +193,7 @@ class Store:
 
     def rollout(self, name: str, alias: str, version: str | int | Version, *, at_once: int | str | None = None,
                 soak: float | None = None, deadline: float | None = None, skip_silent: bool = False,
-                wait: bool = True) -> Rollout:
+                wait: bool = True, allow_incomplete: bool = False) -> Rollout:
         """Gives a version to one follower, then to waves of `at_once` ("25%"), and moves the alias last.
 
         Each wave must stay healthy for `soak` seconds (60), and may take `deadline` seconds (600) more. If a follower
@@ -195,6 +201,7 @@ class Store:
         """
         options = option("at-once", at_once) + option("soak", soak) + option("deadline", deadline)
         options += ["--skip-silent"] * skip_silent + ["--no-wait"] * (not wait)
+        options += ["--allow-incomplete"] * allow_incomplete
         return _rollout(self._run("model rollout start", options, name, alias, _word(name, version), is_write=True))
 
     def rollout_status(self, name: str, alias: str, *, wait: bool = False) -> Rollout:

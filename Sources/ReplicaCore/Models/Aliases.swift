@@ -55,6 +55,8 @@ package struct AliasChange: Sendable, Hashable {
     package var alias: String
     package var step: Step
     package var condition: Condition
+    /// Lets `set` take an incomplete version. It needs `FeatureVersion.sixth`.
+    package var allowsIncomplete = false
 
     package init(name: String, alias: String, _ step: Step, if condition: Condition = .always) {
         self.name = name
@@ -146,7 +148,7 @@ extension AliasChange: Coded {
         writer.text(alias)
         switch step {
         case .set(let version):
-            writer.byte(1)
+            writer.byte(allowsIncomplete ? 4 : 1)
             writer.text(version)
         case .rollBack: writer.byte(2)
         case .delete: writer.byte(3)
@@ -162,18 +164,20 @@ extension AliasChange: Coded {
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> AliasChange {
         let (name, alias) = (try reader.text(), try reader.text())
-        let step: Step
+        var change = AliasChange(name: name, alias: alias, .delete)
         switch try reader.byte() {
-        case 1: step = .set(try reader.text())
-        case 2: step = .rollBack
-        case 3: step = .delete
+        case 1: change.step = .set(try reader.text())
+        case 2: change.step = .rollBack
+        case 3: change.step = .delete
+        case 4: (change.step, change.allowsIncomplete) = (.set(try reader.text()), true)
         case let tag: throw .unknownTag(what: codedName, tag)
         }
         switch try reader.byte() {
-        case 0: return AliasChange(name: name, alias: alias, step)
-        case 1: return AliasChange(name: name, alias: alias, step, if: .absent)
-        case 2: return AliasChange(name: name, alias: alias, step, if: .names(try reader.text()))
+        case 0: change.condition = .always
+        case 1: change.condition = .absent
+        case 2: change.condition = .names(try reader.text())
         case let tag: throw .unknownTag(what: codedName, tag)
         }
+        return change
     }
 }

@@ -29,6 +29,11 @@ extension Applier {
                             + "with: holdfast model alias set \(asked.name) \(asked.alias) VERSION"))
             }
             if let refusal = try breach(of: model, as: asked.alias, &group) { return .refused(refusal) }
+            if featureVersion >= FeatureVersion.sixth, asked.step != .rollBack, !asked.allowsIncomplete,
+                let finding = model.record.notes.labels[VersionNotes.incompleteLabel]
+            {
+                return .refused(.isIncomplete(model.name, model.version, finding))
+            }
             entry.version = model.version
         }
         let (moves, rollout) = (entry.version != entry.previous, try rollout(asked.name, asked.alias, &group))
@@ -144,6 +149,15 @@ extension Refusal {
     /// A new version cannot have the name of an alias.
     package static func isAlias(_ name: String, _ version: String) -> Refusal {
         Refusal(.alreadyExists, "\(name)@\(version) is an alias. Choose another name for the version, or leave it out.")
+    }
+
+    /// The end of `isIncomplete`.
+    package static let offerOfIncomplete = "Choose another version, or add --allow-incomplete."
+
+    /// Nothing deploys an incomplete version unasked.
+    package static func isIncomplete(_ name: String, _ version: String, _ finding: String) -> Refusal {
+        Refusal(
+            .preconditionFailed, "\(name)@\(version) is incomplete, and may not load. \(finding) \(offerOfIncomplete)")
     }
 
     /// A version never changes.

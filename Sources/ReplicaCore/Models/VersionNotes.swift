@@ -1,7 +1,10 @@
 internal import Primitives
 
-/// What the client says about a version when it publishes the version. Nothing is decided by it.
+/// What the client says about a version when it publishes the version.
 package struct VersionNotes: Sendable, Hashable, Codable {
+    /// The label in which the leader says why a version may not load.
+    package static let incompleteLabel = "holdfast.incomplete"
+
     /// Empty for none.
     package var message: String
     package var labels: [String: String]

@@ -55,7 +55,8 @@ def test_a_newer_format_is_stored_with_a_note(world):
         "cut.sft": (safetensors("w")[:-1], "not valid", "unchecked"),
     }
     files = {name: case[0] for name, case in cases.items()}
-    world("model", "push", "m", folder(world, files), *local, says="is stored without a tensor table")
+    world("model", "push", "m", folder(world, files), *local, "--allow-incomplete",
+          says="is stored without a tensor table")
     same(world.pull("m", *local), files, "the files are")
     same(contents(world, "m", local), {name: case[2] for name, case in cases.items()}, "the contents are")
     reasons = {each["path"]: each["reason"] for each in world.json("tensor", "list", "m", *local)["unlistedFiles"]}

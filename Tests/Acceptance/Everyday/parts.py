@@ -24,7 +24,8 @@ FOLDER = ("--folder", "step-1")
 
 
 def push(store, part, *options, files=None, **more):
-    """Returns the files of the part."""
+    """Returns the files of the part. It belongs to the attempt 'job', unless the options name another."""
+    options += () if "--attempt" in options else ("--attempt", "job")
     files = files or {f"rank-{part}.bin": os.urandom(20_000)}
     shard = write_files(store.path("part"), files)
     store("model", "push", "team/run", shard, *FOLDER, "--part", part, *options, **more)
@@ -107,7 +108,8 @@ def test_two_unicode_forms_are_two_folders(world):
     site, folders = world.site(), ["caf\u00e9", "cafe\u0301"]
     for folder in folders:
         site("model", "push", "run", write_files(site.path("m"), {"w": b"same"}), "--label", f"folder={folder}")
-        site("model", "push", "run", write_files(site.path("m"), {"w": b"part"}), "--folder", folder, "--part", 0)
+        site("model", "push", "run", write_files(site.path("m"), {"w": b"part"}), "--folder", folder, "--part", 0,
+             "--attempt", "a")
     same(sorted(each["labels"]["folder"] for each in site.versions().values()), sorted(folders), "the folders are")
     site("model", "uploads", "abort", "run", "--folder", folders[0])
     site("model", "commit", "run", "--folder", folders[1], "--parts", 1)
@@ -129,9 +131,10 @@ def test_equal_files_in_another_folder_do_not_stand_in_for_an_extract(world):
 
 def test_a_commit_never_mixes_two_attempts(world):
     site = world.site()
-    for part in (0, 1, 0):
+    site("model", "push", "team/run", write_files(site.path("part"), {"a": b"a"}), *FOLDER, "--part", 0, status=64,
+         says="A part needs --attempt")
+    for part in (0, 1):
         push(site, part)
-    commit(site, 2, status="failure", says="may be from an earlier attempt: 1.")
     push(site, 0, "--attempt", "a")
     commit(site, 2, status="failure", says="do not belong to the newest attempt 'a': 1.")
     push(site, 1, "--attempt", "a")
@@ -139,16 +142,18 @@ def test_a_commit_never_mixes_two_attempts(world):
     commit(site, 2, status="failure", says="do not belong to the newest attempt 'b': 1.")
     files |= push(site, 1, "--attempt", "b")
     commit(site, 2, "--attempt", "c", status="failure", says="the attempt 'c': 0, 1.")
-    commit(site, 1, status="failure", says="the attempt 'b' also has these: 1.")
+    commit(site, 1, status="failure", says="also has these: 1.")
+    push(site, 2, "--attempt", "c")
+    commit(site, 2, "--attempt", "b", status="failure", says="also has these: 2.")
     same(site.versions(), {}, "the versions are")
-    commit(site, 2, "--attempt", "b")
+    commit(site, 2, "--attempt", "b", "--allow-incomplete")
     same(site.pull("team/run"), files, "the version has")
 
 
 def test_a_restart_with_fewer_ranks_leaves_the_other_parts_out(world):
     site = world.site()
     for part in range(3):
-        push(site, part)
+        push(site, part, "--attempt", "crashed")
     files = push(site, 0) | push(site, 1)
     commit(site, 2, says="not in the version: 2.")
     same(site.pull("team/run"), files, "the version has")
@@ -172,7 +177,7 @@ def test_a_part_refuses_what_belongs_to_the_commit(world):
         push(site, 0, *options, status=64, says="to the commit")
     shard = write_files(site.path("part"), {"a": b"a"})
     for options in (FOLDER, ("--part", 0), ("--attempt", "a"), (*FOLDER, "--part=-1"),
-                    ("--folder", "a//b", "--part", 0)):
+                    ("--folder", "a//b", "--part", 0, "--attempt", "a")):
         site("model", "push", "team/run", shard, *options, status=64)
     same(site.json("model", "uploads", "list"), {"uploads": [], "parts": []}, "what is left is")
 

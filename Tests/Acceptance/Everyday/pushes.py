@@ -123,7 +123,7 @@ def test_patterns_choose_the_files_of_a_push(world):
 
 
 def test_a_push_notices_what_the_files_say_is_missing(world):
-    """Pointers are refused. Missing shards, unfinished downloads and files without a tensor table give warnings."""
+    """Pointers, missing shards and unfinished downloads are refused. With the flag, each gives a warning."""
     local(world)
     for name in ("pytorch_model.bin", "model.safetensors", "sub/m.gguf"):
         directory = folder(world.path("model"), MODEL | {name: POINTER})
@@ -137,14 +137,15 @@ def test_a_push_notices_what_the_files_say_is_missing(world):
         "q-00001-of-00003.bin": b"1", "q-00002-of-00003.bin": b"2", "v.data-00000-of-00001": b"1",
         "big.bin.crdownload": b"1", "data.dvc": b"outs:", "new.safetensors": weights("F8_E9M9"), "cut.bin": b"1",
         ".cache/huggingface/trees/c.json": tree, ".cache/huggingface/download/te/x.incomplete": b""})
-    published = push(world, "m", directory)
+    world("model", "push", "m", directory, status=64, says="--allow-incomplete")
+    published = push(world, "m", directory, "--allow-incomplete")
     same(warned(published), {
-        "left-out": [".cache/huggingface"],
-        "missing-files": ["q-00003-of-00003.bin", "te/two.safetensors", "vocab.txt"],
-        "not-checked": ["pytorch_model.bin.index.json"], "unfinished-download": ["big.bin.crdownload", "cut.bin"],
-        "placeholder": ["data.dvc"], "no-tensor-table": ["new.safetensors"]}, "the warnings are")
+        "left-out": [".cache/huggingface"], "missing-files": ["vocab.txt"], "unfinished-download": [],
+        "incomplete": ["big.bin.crdownload", "cut.bin", "data.dvc", "pytorch_model.bin.index.json",
+                       "q-00003-of-00003.bin", "te/two.safetensors"],
+        "no-tensor-table": ["new.safetensors"]}, "the warnings are")
     expect(any("x.incomplete" in warning["message"] for warning in published["warnings"]), published)
-    world("model", "push", "m", directory, says="'te/two.safetensors'")
+    world("model", "push", "m", directory, "--allow-incomplete", says="'te/two.safetensors'")
 
 
 def test_a_push_fails_if_its_directory_changes(world):
@@ -261,18 +262,25 @@ def test_an_import_believes_what_the_cache_knows(world):
     model = cache(world, "org/m", "aaaa", MODEL, listed=MODEL)
     same(world.json("model", "import", "org/m")["warnings"], [], "the warnings are")
     cache(world, "org/m", "bbbb", config)
-    world("model", "import", "org/m", says="'model.safetensors', which another commit in the cache has")
+    world("model", "import", "org/m", status=64, says="The commit aaaa has 'model.safetensors'")
+    world("model", "import", "org/m", "--allow-incomplete", says="'model.safetensors', which another commit")
     world("model", "import", "org/m", "--revision", "aa", "--as", "old@v1", says="imported old@v1: 88 B in 2 files")
     world("model", "import", "org/m", "--revision", "cc", status=3, says="aaaa, bbbb")
     cache(world, "org/m", "cccc", config, listed=config)
     (model / "blobs" / "1.incomplete").touch()
     same(warned(world.json("model", "import", "org/m")), {"unfinished-download": []}, "the warnings are")
     cache(world, "org/part", "aaaa", config, listed=MODEL)
-    same(warned(world.json("model", "import", "org/part")), {"missing-files": ["model.safetensors"]}, "it warns of")
+    world("model", "import", "org/part", status=64, says="'model.safetensors' is missing")
+    cache(world, "org/part", "bbbb", MODEL, listed=MODEL | {"pytorch_model.bin": b"another format"})
+    same(warned(world.json("model", "import", "org/part")), {"missing-files": ["pytorch_model.bin"]}, "it warns of")
+    refs = cache(world, "org/pr", "aaaa", config) / "refs"
+    (refs / "main").rename(folder(refs, {"refs/pr/": b""}) / "refs/pr/7")
+    world("model", "import", "org/pr", status=64, says="--revision aaaa")
+    world("model", "import", "org/pr", "--revision", "refs/pr/7", says="imported org/pr@1")
     model = cache(world, "org/cut", "aaaa", {"pytorch_model.bin": b"whole"})
     (model / "snapshots" / "aaaa" / "pytorch_model.bin").write_bytes(b"who")
     world("model", "import", "org/cut", status=64, says="'pytorch_model.bin' is damaged")
-    (cache(world, "org/edited", "aaaa", config) / "snapshots" / "aaaa" / "config.json").write_bytes(b"[]")
+    (cache(world, "org/edited", "aaaa", MODEL) / "snapshots" / "aaaa" / "config.json").write_bytes(b"[]")
     same(warned(world.json("model", "import", "org/edited")), {"unfinished-download": ["config.json"]}, "it warns of")
     cache(world, "org/_m", "aaaa", MODEL)
     world("model", "import", "org/_m", status=64, says="--as")

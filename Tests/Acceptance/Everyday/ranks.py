@@ -21,16 +21,16 @@ def test_a_diff_names_the_file_of_a_tensor_that_several_have(world):
     expect("changed b 1 B" in said and "0.safetensors" not in said, said)
 
 
-def test_a_push_of_some_ranks_warns_of_the_others(world):
+def test_a_push_of_some_ranks_is_refused(world):
     store, names = Local(world), [f"__{rank}_0.distcp" for rank in range(3)]
     whole = dict.fromkeys(names, b"weights") | {".metadata": pickle.dumps(names)}
 
-    def push(files, folder=""):
+    def push(files, folder="", status=64):
         return store("model", "push", "m", write_files(world.path("model"), {
-            folder + name: data for name, data in files.items()})).text
-    expect("missing" not in push(whole), "a whole checkpoint has a warning")
+            folder + name: data for name, data in files.items()}), status=status).text
+    expect("missing" not in push(whole, status=0), "a whole checkpoint has a warning")
     for lacking in whole:
         said = push({name: data for name, data in whole.items() if name != lacking}, "step-1/")
-        expect(f"missing from this version: 'step-1/{lacking}'." in said and "--folder and --part" in said, said)
+        expect(f"'step-1/{lacking}' is missing" in said and "--folder and --part" in said, said)
     said = push({names[1]: b"weights"})
-    expect(f"'.metadata', '{names[0]}'." in said, said)
+    expect(f"'.metadata', '{names[0]}' are missing" in said, said)

@@ -104,7 +104,7 @@ def test_a_damaged_archive_is_stored_as_it_is(world):
         "signatures.pt": saved(b"PK\7\10" * 10_000 + bytes(CHUNK)),
         "long.pt": whole[:6] + bytes(12) + b"\xff" * 8 + whole[26:],
     }
-    push(store, "m", files)
+    store("model", "push", "m", write_files(store.path("model"), files), "--allow-incomplete")
     expect(store.pull("m") == files, "the pull gave other bytes")
 
 

@@ -107,9 +107,20 @@ def parts():
 
     # This token may not free bytes at once.
     store.push("m", {"a": [3]}, keep=1, now=True)
-    store.push_part("m", {"a": [4]}, folder="next", part=0)
+    with raises(holdfast.InvalidArgument, "needs the argument attempt"):
+        store.push_part("m", {"a": [4]}, folder="next", part=0)
+    store.push_part("m", {"a": [4]}, folder="next", part=0, attempt="third")
     store.commit("m", folder="next", parts=1, keep=1, now=True)
     assert len(store.versions("m")) == 3 and ["older versions may be left" in each for each in logged] == [True] * 2
+
+    cut = {"optimizer.pt": b"PK\3\4" + bytes(99)}
+    with raises(holdfast.InvalidArgument, "allow_incomplete=True"):
+        store.push("m", {"a": [5]}, files=cut, keep=1)
+    version = store.push("m", {"a": [5]}, files=cut, allow_incomplete=True)
+    assert version == store.resolve("m") and "optimizer.pt" in version.incomplete
+    with raises(holdfast.Conflict, "allow_incomplete=True"):
+        store.set_alias("m", "prod", version)
+    store.set_alias("m", "prod", version, allow_incomplete=True)
 
 
 def overtaken():

@@ -13,7 +13,7 @@ from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
-from harness.folders import files_in
+from harness.folders import files_in, write_files
 from harness.sites import Local, Site
 from harness.small_models import gguf
 
@@ -178,12 +178,13 @@ def test_ollama_gets_only_models_and_finds_long_quantisations(world):
         return head + bytes(-len(head) % 32)
 
     store = Local(world)
-    content = store.publish("org/m@1", content={
+    content = {
         "m-Q8_0.gguf": gguf(), "m-imatrix.gguf": other(b"imatrix"), "lora-Q4_K_M.gguf": other(b"adapter"),
         "m-UD-Q4_K_XL.gguf": gguf(64), "m-Q4_K_XL.gguf": gguf(64), "m-IQ3_S-imat.gguf": gguf(64),
         "m-Q8_0-imat.gguf": gguf(64), "m-v2-Q4_K_M-imat.gguf": gguf(64), "m-f16-q4_k.gguf": gguf(64),
         "m-Q4_0-00001-of-00002-imat.gguf": gguf(64), "m-Q6_K-00001-of-00002.gguf": gguf(64),
-        "m-UD-Q6_K.gguf": gguf(64)})
+        "m-UD-Q6_K.gguf": gguf(64)}
+    store("model", "push", "org/m@1", write_files(world.path("model"), content), "--allow-incomplete")
     store.publish("org/matrix@1", content={"m.gguf": other(b"imatrix")})
     door = Gateway(store)
     for tag, name in [("latest", "Q8_0"), ("UD-Q4_K_XL", "UD-Q4_K_XL"), ("ud-q4_k_xl", "UD-Q4_K_XL"),

@@ -126,13 +126,14 @@ def test_an_import_from_a_cache_replaces_a_fetched_model_only_on_purpose(world):
     hub, site, files = FakeHub(world), world.site(), model("whole")
     head = hub.commit(NAME, files)
     imports(site, hub, NAME)
-    cache = folder(world, {f"models--org--m/snapshots/{head}/config.json": files["config.json"]})
+    cache = folder(world, {f"models--org--m/snapshots/{head}/config.json": files["config.json"],
+                           "models--org--m/refs/main": head.encode()})
     site("model", "import", "--all", "--cache", cache, status="failure", says=f"--as {NAME}")
     same(site.pull(NAME), files, "latest has")
-    site("model", "import", NAME, "--cache", cache, "--as", NAME)
+    site("model", "import", NAME, "--cache", cache, "--as", NAME, "--allow-incomplete")
     same(list(site.pull(NAME)), ["config.json"], "after the advice, latest has")
     site.publish(NAME, content=files)
-    site("model", "import", "--all", "--cache", cache, says="has fewer files than")
+    site("model", "import", "--all", "--cache", cache, "--allow-incomplete", says="has fewer files than")
 
 
 def test_a_running_fetch_does_not_hide_a_push_in_another_letter_case(world):

@@ -21,21 +21,23 @@ extension Store {
     ///
     /// It is for members and local stores. A client has no disk, so its sequence throws `invalidArgument`.
     ///
-    /// - Parameter consistency: of the first read, as in `follow`.
+    /// `consistency` and `allowIncomplete` are as in `follow`.
     public func followLocally(
-        _ reference: ModelReference, consistency: ReadConsistency = .linearizable
+        _ reference: ModelReference, consistency: ReadConsistency = .linearizable, allowIncomplete: Bool = false
     ) -> LocalVersionSequence {
-        LocalVersionSequence(store: self, reference: reference, consistency: consistency)
+        LocalVersionSequence(
+            store: self, reference: reference, consistency: consistency, allowIncomplete: allowIncomplete)
     }
 }
 
-/// The versions of `Store.followLocally(_:consistency:)`.
+/// The versions of `Store.followLocally(_:consistency:allowIncomplete:)`.
 public struct LocalVersionSequence: AsyncSequence, Sendable {
     private typealias Versions = AsyncThrowingStream<ModelVersion, any Error>
 
     let store: Store
     let reference: ModelReference
     let consistency: ReadConsistency
+    let allowIncomplete: Bool
 
     /// Begins with the present version. The work goes on in the background for as long as the iterator lives.
     public func makeAsyncIterator() -> AsyncIterator {
@@ -77,7 +79,7 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
         let wanted = Mutex<ModelVersion?>.Box(nil)
         var work: Task<Void, Never>?
         defer { work?.cancel() }
-        for try await version in store.follow(reference, consistency: consistency) {
+        for try await version in store.follow(reference, consistency: consistency, allowIncomplete: allowIncomplete) {
             wanted.mutex.withLock { $0 = version }
             // A fetch may take long to end, so nothing waits for it. The lock keeps it from overtaking a newer version.
             work?.cancel()

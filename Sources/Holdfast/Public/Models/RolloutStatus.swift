@@ -21,6 +21,8 @@ public struct RolloutOptions: Sendable {
     public var deadline = Duration.seconds(600)
     /// Starts although followers are silent.
     public var skipsSilent = false
+    /// Also takes a version that is `incomplete`. Its followers must allow that too.
+    public var allowIncomplete = false
 
     /// The defaults.
     public init() {}

@@ -22,13 +22,21 @@ extension Store {
     /// Makes an alias, or moves it. If `version` is an alias itself, the version that it names now is meant.
     ///
     /// - Returns: the move. If its `previous` equals its `version`, nothing was changed.
-    /// - Throws: `preconditionFailed` if the condition is false, `notFound` if the version does not exist or is deleted,
-    ///   `alreadyExists` if a version has the name of the alias.
+    /// - Throws: `preconditionFailed` if the condition is false, or if the version is `incomplete` and that is not
+    ///   allowed; `notFound` if the version does not exist or is deleted; `alreadyExists` if a version has the name of
+    ///   the alias.
     @discardableResult
     public func setAlias(
-        _ alias: String, of name: String, to version: String, if condition: ModelAlias.Condition? = nil
+        _ alias: String, of name: String, to version: String, if condition: ModelAlias.Condition? = nil,
+        allowIncomplete: Bool = false
     ) async throws(HoldfastError) -> ModelEvent {
-        try await change(alias, of: name, .set(version), condition)
+        do throws(HoldfastError) {
+            return try await change(alias, of: name, .set(version), condition)
+        } catch {
+            // Only a cluster that has refused in this way can read the other command. An outcome has no details.
+            guard allowIncomplete, error.message.hasSuffix(Refusal.offerOfIncomplete) else { throw error }
+            return try await change(alias, of: name, .set(version), condition, allowsIncomplete: true)
+        }
     }
 
     /// Undoes the last move of an alias. Each further call goes one move further back, 16 at most.
@@ -67,7 +75,8 @@ extension Store {
     }
 
     private func change(
-        _ alias: String, of name: String, _ step: AliasChange.Step, _ condition: ModelAlias.Condition?
+        _ alias: String, of name: String, _ step: AliasChange.Step, _ condition: ModelAlias.Condition?,
+        allowsIncomplete: Bool = false
     ) async throws(HoldfastError) -> ModelEvent {
         let condition: AliasChange.Condition =
             switch condition {
@@ -75,7 +84,8 @@ extension Store {
             case .absent: .absent
             case .names(let version): .names(version)
             }
-        let change = AliasChange(name: name, alias: alias, step, if: condition)
+        var change = AliasChange(name: name, alias: alias, step, if: condition)
+        change.allowsIncomplete = allowsIncomplete
         let outcome = try await router.command(.alias(change), deadline: deadline)
         guard case .alias(let entry) = outcome else { throw HoldfastError.unexpected(outcome) }
         return ModelEvent(entry, of: name)

@@ -42,11 +42,14 @@ extension Store {
     /// cluster that does not answer. If a failover or a recovery has lost moves, it goes on with the present version.
     /// It needs the model's exact name, and notices a retirement within ten seconds.
     ///
-    /// - Parameter consistency: of the first read. With `.stale`, a process can start without a quorum, or at a standby.
+    /// - Parameters:
+    ///   - consistency: of the first read. With `.stale`, a process can start without a quorum, or at a standby.
+    ///   - allowIncomplete: also gives versions that are `incomplete`.
     public func follow(
-        _ reference: ModelReference, consistency: ReadConsistency = .linearizable
+        _ reference: ModelReference, consistency: ReadConsistency = .linearizable, allowIncomplete: Bool = false
     ) -> ModelVersionSequence {
-        ModelVersionSequence(store: self, reference: reference, consistency: consistency)
+        ModelVersionSequence(
+            store: self, reference: reference, consistency: consistency, allowIncomplete: allowIncomplete)
     }
 }
 
@@ -73,11 +76,12 @@ public struct ModelEventSequence: AsyncSequence, Sendable {
     }
 }
 
-/// The versions of `Store.follow(_:consistency:)`.
+/// The versions of `Store.follow(_:consistency:allowIncomplete:)`.
 public struct ModelVersionSequence: AsyncSequence, Sendable {
     let store: Store
     let reference: ModelReference
     let consistency: ReadConsistency
+    let allowIncomplete: Bool
 
     private var alias: String { reference.version ?? AliasTable.latest }
 
@@ -94,6 +98,8 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
         var reader: ModelLogReader
         var versions: ArraySlice<ModelVersion> = []
         var last: ModelVersion?
+        /// The root of the last version that was left out as incomplete.
+        var passedOver: String?
         var hasBegun = false
 
         /// The next version; waits for it. Nil when the task was cancelled; throws `HoldfastError`.
@@ -144,6 +150,11 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
         private mutating func give(_ model: ModelVersion) {
             guard !model.isDeleted, (model.version, model.root) != (last?.version ?? "", last?.root ?? "") else {
                 return
+            }
+            if let finding = model.incomplete, !followed.allowIncomplete {
+                guard exchange(&passedOver, with: model.root) != model.root else { return }
+                return followed.store.router.logger.warning(
+                    "\(model.reference) is incomplete, so it is left out.", metadata: ["reason": "\(finding)"])
             }
             versions.append(model)
             last = model

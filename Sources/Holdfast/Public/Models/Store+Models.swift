@@ -24,6 +24,11 @@ public struct PushOptions: Sendable {
     public var followsLinks = false
     /// Also publishes files that hold what looks like a token or a private key, such as examples in a data set.
     public var allowsCredentials = false
+    /// Also publishes a model that may not load, because a file is cut, or one that others name is missing. The version
+    /// keeps the reason in `ModelVersion.incomplete`.
+    public var allowIncomplete = false
+    /// Whether the files are a version of another site, or a piece of one at an upstream. They are not judged again.
+    package var isStored = false
     /// Where a push from streams keeps files of unknown length until it ends; nil for `TMPDIR`, or else `/var/tmp`.
     public var spoolDirectory: String?
     /// Publishes only if `latest` is as said at that moment, and otherwise throws `preconditionFailed`. So two writers that
@@ -71,13 +76,12 @@ public struct PushOptions: Sendable {
 extension Store {
     /// Pushes a directory or a file as a new version of a model; returns when a quorum holds every byte and the version is visible.
     ///
-    /// It leaves out what is no part of a model, such as `.git`. The result's `warnings` name that, and all that seems to
-    /// be missing.
+    /// It leaves out what is no part of a model, such as `.git`. The result's `warnings` name that.
     ///
     /// - Parameters:
     ///   - progress: told of bytes that the cluster has.
     ///   - began: told the upload's ID at once, so that an interrupted push can be resumed with it.
-    /// - Throws: `invalidArgument` for malformed files and for credentials, `preconditionFailed` if the directory changed meanwhile, `alreadyExists` where the
+    /// - Throws: `invalidArgument` for an incomplete model, for malformed files and for credentials, `preconditionFailed` if the directory changed meanwhile, `alreadyExists` where the
     ///   version has another content.
     public func push(
         _ path: String, as name: String, options: PushOptions = PushOptions(),
@@ -98,13 +102,17 @@ extension Store {
         var selection = try FileSelection(include: options.include, exclude: options.exclude)
         (selection.followsLinks, selection.allowsCredentials) = (options.followsLinks, options.allowsCredentials)
         try await checkPart(options, of: name)
-        if let version = options.version { try await checkVersion(version, of: name, for: path, selection, cuts: cuts) }
-        var warnings: [PushWarning] = []
+        var isStored = options.isStored
+        if let version = options.version, try await checkVersion(version, of: name, for: path, selection, cuts: cuts) {
+            isStored = true
+        }
+        var (warnings, wholeness) = ([PushWarning](), Wholeness())
         var baseWarnings: [PushWarning] = []
         var result: PushResult
         var plane = RoutedUploads(
             store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired)
         (plane.part, plane.note) = (options.part, options.note)
+        plane.allowIncomplete = isStored ? nil : options.allowIncomplete
         do throws(HoldfastError) {
             result = try await Pusher.push(
                 path, as: name, version: options.version, upload: options.upload, selection: selection,
@@ -113,7 +121,10 @@ extension Store {
                 progress: progress,
                 began: began,
                 admit: { (plan) async throws(HoldfastError) in
-                    warnings = plan.warnings
+                    (warnings, wholeness) = (
+                        plan.warnings, options.part == nil ? plan.wholeness : plan.wholeness.ofPart
+                    )
+                    if !isStored, !options.allowIncomplete, let refusal = wholeness.refusal { throw refusal }
                     if options.part == nil { try await checkPolicies(of: name, for: plan) }
                     try await checkRoom(for: plan, progress: progress)
                 })
@@ -126,7 +137,7 @@ extension Store {
                 .preconditionFailed,
                 "This upload became \(result.model.reference), which was deleted since. Push again without --upload.")
         }
-        (result.wireBytes, result.warnings) = (plane.wire.bytes, result.warnings + baseWarnings)
+        (result.wireBytes, result.warnings) = (plane.wire.bytes, wholeness.findings + result.warnings + baseWarnings)
         if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
         result.warnings += await warningsIfNotNewest(result, in: notes.labels[Part.label])
         return result

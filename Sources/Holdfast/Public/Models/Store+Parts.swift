@@ -4,8 +4,8 @@ internal import ReplicaCore
 
 /// The share of one writer in a version. A quorum has its bytes, but nobody sees it before `Store.commit`.
 ///
-///     try await store.push("./shard", as: "team/run", folder: "step-100", part: rank)  // on every rank
-///     try await store.commit(ModelReference(name: "team/run"), folder: "step-100", parts: 8)  // then on one
+///     try await store.push("./shard", as: "team/run", folder: "step-100", part: rank, attempt: job)  // on every rank
+///     try await store.commit(ModelReference(name: "team/run"), folder: "step-100", parts: 8, attempt: job)  // then on one
 public struct ModelPart: Encodable, Sendable, Hashable {
     /// The model's name.
     public var name: String
@@ -41,7 +41,7 @@ public struct ModelPart: Encodable, Sendable, Hashable {
     fileprivate init(_ result: PushResult, _ named: Part.Name) {
         let model = result.model
         self.init(named, of: model.name, files: model.files, bytes: model.bytes, upload: result.upload)
-        // Other parts have the files that seem to be missing.
+        // Other parts have the rest of a download.
         (newBytes, warnings) = (result.newBytes, result.warnings.filter { $0.kind != .missingFiles })
     }
 }
@@ -57,7 +57,7 @@ extension Store {
     ///   - attempt: the same on all writers, and new for each run of the job. Then no commit mixes two runs.
     @discardableResult
     public func push(
-        _ path: String, as name: String, folder: String, part: Int, attempt: String? = nil,
+        _ path: String, as name: String, folder: String, part: Int, attempt: String,
         options: PushOptions = PushOptions(), progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> ModelPart {
         var options = options
@@ -69,19 +69,25 @@ extension Store {
     /// Publishes the parts 0 to `count` - 1 of a folder as one new version, with the label `folder`. It sends no
     /// weights. The same step ends all parts of the folder.
     ///
-    /// - Parameter attempt: the attempt that all parts must belong to; nil for any one.
-    /// - Throws: `notFound`, naming the parts that are missing; `preconditionFailed` if the parts may belong to two
-    ///   attempts; `invalidArgument` if two parts have different files of one path.
+    /// - Parameters:
+    ///   - attempt: the attempt that all parts must belong to; nil for any one.
+    ///   - allowIncomplete: as in `PushOptions`. It also lets further parts of the attempt stay out.
+    /// - Throws: `notFound`, naming the parts that are missing; `preconditionFailed` if the parts belong to two attempts,
+    ///   or if there are more; `invalidArgument` if two parts have different files of one path, or if the files do not
+    ///   make a whole model.
     @discardableResult
     public func commit(
         _ target: ModelReference, folder: String, parts count: Int, attempt: String? = nil, message: String = "",
-        labels: [String: String] = [:]
+        labels: [String: String] = [:], allowIncomplete: Bool = false
     ) async throws(HoldfastError) -> PushResult {
         guard (1...Limits.partsMax).contains(count) else {
             throw HoldfastError(.invalidArgument, "A version has 1 to \(Limits.partsMax) parts, and not \(count).")
         }
-        return try await commit(target, folder: folder, attempt: attempt, message: message, labels: labels) {
-            (choice) throws(HoldfastError) in try choice.numbered(count, attempt: attempt)
+        return try await commit(
+            target, folder: folder, attempt: attempt, message: message, labels: labels, allowIncomplete: allowIncomplete
+        ) {
+            (choice) throws(HoldfastError) in
+            try choice.numbered(count, attempt: attempt, allowIncomplete: allowIncomplete)
         }
     }
 
@@ -90,7 +96,8 @@ extension Store {
     package func commit(
         _ target: ModelReference, folder: String, files: [String: UInt64], message: String, labels: [String: String]
     ) async throws(HoldfastError) -> PushResult {
-        try await commit(target, folder: folder, attempt: nil, message: message, labels: labels) {
+        try await commit(target, folder: folder, attempt: nil, message: message, labels: labels, allowIncomplete: false)
+        {
             (choice) throws(HoldfastError) in (try choice.named(files), [])
         }
     }
@@ -123,6 +130,7 @@ extension Store {
 
     private func commit(
         _ target: ModelReference, folder: String, attempt: String?, message: String, labels: [String: String],
+        allowIncomplete: Bool,
         choose: (PartChoice) throws(HoldfastError) -> (parts: [ListedPart], warnings: [PushWarning])
     ) async throws(HoldfastError) -> PushResult {
         let name = target.name
@@ -143,9 +151,9 @@ extension Store {
         let (chosen, warnings) = try choose(PartChoice(listed.parts, of: name, in: folder))
         let joined = try JoinedParts(try await manifests(of: chosen))
         try await checkPolicies(of: name, for: joined.paths)
-        plane.ends = listed.folder
+        (plane.ends, plane.allowIncomplete) = (listed.folder, allowIncomplete)
         var result = try await Pusher.commit(joined, as: name, version: target.version, plane: plane, giveUp: giveUp)
-        result.warnings += warnings
+        result.warnings += warnings + result.model.warningsIfIncomplete
         if target.version != nil { result.warnings += await warningsIfNotLatest(result) }
         return result
     }
@@ -223,6 +231,12 @@ extension Part.Name {
     fileprivate init(folder: String, number: Int, attempt: String?) throws(HoldfastError) {
         guard (0..<Limits.partsMax).contains(number) else {
             throw HoldfastError(.invalidArgument, "A part has a number from 0 to \(Limits.partsMax - 1).")
+        }
+        guard attempt != nil else {
+            throw HoldfastError(
+                .invalidArgument,
+                "A part needs --attempt, so that no part of a crashed job can get into a later version. Give all "
+                    + "writers the same ID, and a new one at each start of the job.")
         }
         self.init(folder: folder, part: String(number), attempt: attempt)
     }

@@ -24,6 +24,7 @@ extension Store {
             soakMilliseconds: milliseconds(options.soak), deadlineMilliseconds: milliseconds(options.deadline))
         let command = Command.rollout(RolloutCommand(name: name, alias: alias, .start(version: version, settings)))
         if let refusal = command.refusal { throw HoldfastError(refusal) }
+        if !options.allowIncomplete { try await find(name, version)?.requireWhole() }
         // If the names are wrong, or another rollout is active, the command's own refusal says more.
         if try await !records(of: name).contains(where: { $0.alias == alias && $0.isActive }),
             let named = try await find(name, alias), try await find(name, version) != nil

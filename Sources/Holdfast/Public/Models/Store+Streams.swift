@@ -12,7 +12,7 @@ extension Store {
     /// resumed: if it fails or is cancelled, it aborts its upload. So `options` must have no `upload` and no patterns.
     ///
     /// - Parameter progress: told of bytes that the cluster has.
-    /// - Throws: `invalidArgument` for a bad path, a malformed file, credentials, or a wrong length or hash; `alreadyExists`
+    /// - Throws: `invalidArgument` for an incomplete model, a bad path, a malformed file, credentials, or a wrong length or hash; `alreadyExists`
     ///   where the version has another content. If a stream throws, its `HoldfastError` is passed on, and any other error becomes
     ///   `unavailable`.
     @discardableResult
@@ -53,6 +53,7 @@ extension Store {
             store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired,
             needsListing: options.needsListing, isRepair: options.isRepair)
         (plane.part, plane.note) = (options.part, options.note)
+        plane.allowIncomplete = options.isStored || taken != nil ? nil : options.allowIncomplete
         var result = try await Pusher.push(
             plan, as: name, version: options.version, rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
             plane: plane, base: { await base(options.base, of: name, warnings: &baseWarnings) }, progress: progress,
@@ -60,7 +61,9 @@ extension Store {
                 // A part that may be sealed has replaced an older one. A commit must see that it was written twice.
                 if !plane.hasAskedToSeal { await giveUp(upload) }
             })
-        (result.wireBytes, result.warnings) = (plane.wire.bytes, result.warnings + baseWarnings)
+        (result.wireBytes, result.warnings) = (
+            plane.wire.bytes, result.model.warningsIfIncomplete + result.warnings + baseWarnings
+        )
         if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
         result.warnings += await warningsIfNotNewest(result, in: notes.labels[Part.label])
         return result

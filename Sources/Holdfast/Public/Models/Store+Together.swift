@@ -10,6 +10,8 @@ public struct TogetherOptions: Sendable {
     public var condition: ModelAlias.Condition?
     /// Does not wait for followers that are silent.
     public var skipsSilent = false
+    /// Also takes a version that is `incomplete`.
+    public var allowIncomplete = false
     /// How long to wait for the followers. Nil waits ten minutes, but gives up at once for a silent one.
     public var timeout: Duration?
 
@@ -49,6 +51,7 @@ extension Store {
                     + "\(Limits.versionBytesMax) characters.")
         }
         let target = try await resolve(ModelReference(parsing: "\(name)@\(version)"))
+        if !options.allowIncomplete { try target.requireWhole() }
         let previous = try await find(name, alias)?.version
         try await check(alias, naming: previous, becoming: target, options.condition)
         if let user = try await followers(of: name).followers.first(where: { $0.alias == next && !$0.isSilent }) {
@@ -60,7 +63,7 @@ extension Store {
         var condition: ModelAlias.Condition = previous.map { .names($0) } ?? .absent
         var prepared = 0
         if previous != target.version {
-            try await setAlias(next, of: name, to: target.version)
+            try await setAlias(next, of: name, to: target.version, allowIncomplete: options.allowIncomplete)
             if let count = try await awaitFollowers(of: alias, preparing: target, as: next, options, waiting) {
                 prepared = count
             } else if options.condition == nil {
@@ -68,7 +71,8 @@ extension Store {
             }
         }
         do throws(HoldfastError) {
-            let event = try await setAlias(alias, of: name, to: target.version, if: condition)
+            let event = try await setAlias(
+                alias, of: name, to: target.version, if: condition, allowIncomplete: options.allowIncomplete)
             await withdraw(next, from: target)
             return TogetherResult(event: event, prepared: prepared)
         } catch {
