@@ -129,8 +129,8 @@ extension GlobalOptions {
         configuration.program = BackupCommand.program
         // A command that opens a directory by itself compacts it when it ends.
         let settings = try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
-        try settings.set(.historyMilliseconds, &configuration.historyMilliseconds)
-        try settings.set(.auditMilliseconds, &configuration.auditMilliseconds)
+        configuration.historyMilliseconds = try settings.number(.historyMilliseconds)
+        configuration.auditMilliseconds = try settings.number(.auditMilliseconds)
         configuration.chunkForm = try settings.chunkForm() ?? .raw
         configuration.convertsChunks = try settings.chunkForm() != nil
         return configuration

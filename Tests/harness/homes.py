@@ -6,7 +6,9 @@ from harness.checks import Broken, expect
 from harness.waits import eventually, seldom
 
 MEGABYTE = 1_000_000
-QUICK = {"bucketDelayMilliseconds": 200}
+# It names the usual grace periods, because a restored cluster would keep those of its origin.
+QUICK = {"bucketDelayMilliseconds": 200, "bucketGraceMilliseconds": 7 * 86_400_000,
+         "bucketGraceMillisecondsMax": 90 * 86_400_000}
 # A running cluster must renew its hold within this time, also on a busy machine.
 GRACE_SECONDS = 6
 EXTENSIBLE = QUICK | {"bucketGraceMilliseconds": 1000 * GRACE_SECONDS}

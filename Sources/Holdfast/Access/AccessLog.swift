@@ -41,7 +41,7 @@ final class AccessLog: Sendable {
 
     private let directory: String
     private let node: UInt64
-    let keptMilliseconds: UInt64
+    private let keptMilliseconds = Mutex<UInt64?>(nil)
     private let table: @Sendable () -> AccessTable
     private let isDiskFull: @Sendable () -> Bool
     private let onRefusal: @Sendable (Sender) -> Void
@@ -53,13 +53,12 @@ final class AccessLog: Sendable {
 
     /// `stop` must be called.
     init(
-        directory: String, node: UInt64, keptMilliseconds: Int, lost: Counter, logger: Logger,
+        directory: String, node: UInt64, lost: Counter, logger: Logger,
         table: @escaping @Sendable () -> AccessTable, isDiskFull: @escaping @Sendable () -> Bool,
         onRefusal: @escaping @Sendable (Sender) -> Void = { _ in }
     ) {
         self.directory = directory
         self.node = node
-        self.keptMilliseconds = UInt64(max(keptMilliseconds, 1))
         self.lost = lost
         self.logger = logger
         self.table = table
@@ -123,6 +122,9 @@ final class AccessLog: Sendable {
 
     // MARK: The files
 
+    /// Sets how long events are kept. Nil, as at the start, removes none for its age.
+    func keep(for milliseconds: UInt64?) { keptMilliseconds.withLock { $0 = milliseconds } }
+
     /// Writes once a second, and removes old files once an hour, until the task is cancelled.
     func run() async {
         var seconds = 0
@@ -144,7 +146,9 @@ final class AccessLog: Sendable {
             do throws(HoldfastError) {
                 try await onThread(part) { [self] files in
                     let now = WallClock.milliseconds
-                    if expires { try files.remove(before: now - min(now, keptMilliseconds)) }
+                    if expires, let kept = keptMilliseconds.withLock({ $0 }) {
+                        try files.remove(before: now - min(now, kept))
+                    }
                     try write(part, to: files)
                 }
             } catch {

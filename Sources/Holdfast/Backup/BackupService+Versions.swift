@@ -89,11 +89,9 @@ extension BackupService {
 
     /// What a backup notes of the cluster's bucket.
     var bucket: BackupManifest.Bucket? {
-        node.state.bucket.map {
-            .init(
-                url: $0.url,
-                graceMillisecondsMax: UInt64(
-                    max(configuration.bucketGraceMillisecondsMax, configuration.bucketGraceMilliseconds)))
+        let settings = BucketSettings(configuration).following(node.state)
+        return node.state.bucket.map {
+            .init(url: $0.url, graceMillisecondsMax: max(settings.graceMillisecondsMax, settings.graceMilliseconds))
         }
     }
 }

@@ -42,7 +42,7 @@ final class BucketService: Sendable {
     let peers: Peers
     let backups: BackupService
     let space: SpaceWatch
-    let settings: BucketSettings
+    private let ownSettings: BucketSettings
     let cacheBytes: Int?
     let jobs = BackupJobs()
     /// Held while somebody sets or leaves the bucket.
@@ -57,10 +57,11 @@ final class BucketService: Sendable {
         configuration: NodeConfiguration
     ) {
         (self.node, self.link, self.peers, self.backups, self.space) = (node, link, peers, backups, space)
-        (settings, cacheBytes) = (BucketSettings(configuration), configuration.cacheBytes)
+        (ownSettings, cacheBytes) = (BucketSettings(configuration), configuration.cacheBytes)
     }
 
-    var keeper: BucketKeeper<BucketService> { BucketKeeper(at: self, settings: settings, writers: recordWriters) }
+    var settings: BucketSettings { ownSettings.following(node.state) }
+    var keeper: BucketKeeper<BucketService> { BucketKeeper(at: self, settings: ownSettings, writers: recordWriters) }
 
     /// Runs until the task is cancelled.
     func run() async {
@@ -308,8 +309,10 @@ extension BucketSettings {
         readBytesPerSecond = UInt64(max(configuration.bucketScrubBytesPerSecond, 1))
         readPercent =
             configuration.bucketScrubBytesPerSecond > 0 ? UInt64(clamping: configuration.bucketScrubPercent) : 0
-        graceMilliseconds = UInt64(clamping: configuration.bucketGraceMilliseconds)
-        graceMillisecondsMax = UInt64(clamping: configuration.bucketGraceMillisecondsMax)
+        let times = configuration.keptTimes
+        graceMilliseconds = times.grace ?? graceMilliseconds
+        graceMillisecondsMax = times.graceMax ?? graceMillisecondsMax
+        knowsGrace = configuration.isServer || times.grace != nil
         holds = configuration.holdsBucket
     }
 

@@ -1,5 +1,4 @@
 internal import Logging
-internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
 
@@ -15,34 +14,29 @@ final class Housekeeping: Sendable {
         var trail: Expiry
         var overdueTrail: Expiry
         var rewound: UInt64
+        var spans: Timekeeper.Spans
 
-        init(_ state: ReplicatedState, _ configuration: NodeConfiguration) {
-            let kept = UInt64(max(configuration.historyMilliseconds, 1))
-            let audited = UInt64(max(configuration.auditMilliseconds, 1))
+        init(_ state: ReplicatedState, _ spans: Timekeeper.Spans) {
+            let (kept, audited) = (spans.history ?? .max / 2, spans.audit ?? .max / 2)
             let revision = state.applied.revision
             deleted = Expiry(span: Limits.deletedMilliseconds, revision: revision, clocks: .now)
             history = Expiry(span: kept, revision: revision, clocks: .now)
             overdue = Expiry(span: kept + kept / 24, revision: revision, clocks: .now)
             trail = Expiry(span: audited, revision: revision, clocks: .now)
             overdueTrail = Expiry(span: audited + audited / 24, revision: revision, clocks: .now)
-            rewound = state.site.rewoundIndex
+            (rewound, self.spans) = (state.site.rewoundIndex, spans)
         }
     }
 
-    private let node: NodeServices
-    private let peers: Peers
+    let times: Timekeeper
     private let watches: WatchHub
-    private let configuration: NodeConfiguration
-    private let pause: Duration
+    private let accessLog: AccessLog
     private let ages: Mutex<Ages>
+    private var node: NodeServices { times.node }
 
-    init(node: NodeServices, peers: Peers, watches: WatchHub, configuration: NodeConfiguration) {
-        self.node = node
-        self.peers = peers
-        self.watches = watches
-        self.configuration = configuration
-        pause = .milliseconds(max(min(configuration.sweepMilliseconds, configuration.historyMilliseconds), 100))
-        ages = Mutex(Ages(node.state, configuration))
+    init(times: Timekeeper, watches: WatchHub, accessLog: AccessLog) {
+        (self.times, self.watches, self.accessLog) = (times, watches, accessLog)
+        ages = Mutex(Ages(times.node.state, Timekeeper.Spans()))
     }
 
     /// Makes rounds until the task is cancelled.
@@ -50,18 +44,20 @@ final class Housekeeping: Sendable {
         while await node.sleeps(pause) { await round() }
     }
 
+    private var pause: Duration {
+        let history = times.configuration.keptTimes.history ?? node.state.keptTimes.history ?? .max
+        return .milliseconds(max(min(times.configuration.sweepMilliseconds, Int(clamping: history)), 100))
+    }
+
     /// Does what is due now.
     func round() async {
-        let ages = ages.withLock { ages in
-            let state = node.state
-            if state.site.rewoundIndex != ages.rewound { ages = Ages(state, configuration) }
-            for each in [\Ages.deleted, \.history, \.overdue, \.trail, \.overdueTrail] {
-                ages[keyPath: each].advance(to: state.applied.revision, clocks: .now)
-            }
-            return ages
-        }
-        guard node.leads, !node.commands.isQuarantined else { return }
         do throws(ReplicaCore.Refusal) {
+            // No member's longer time may be overlooked.
+            let isInCharge = times.isInCharge
+            if isInCharge { try await times.settle() }
+            let ages = advance(with: try await times.spans())
+            accessLog.keep(for: ages.spans.audit)
+            guard isInCharge, node.leads else { return }
             for command in try await dueCommands(ages) + trailCommands(ages) {
                 if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) {
                     throw refusal
@@ -69,6 +65,23 @@ final class Housekeeping: Sendable {
             }
         } catch {
             node.log(.notice, "Deleted versions and old values stay until the next try.", ["reason": error.message])
+        }
+    }
+
+    private func advance(with spans: Timekeeper.Spans) -> Ages {
+        ages.withLock { ages in
+            let state = node.state
+            if state.site.rewoundIndex != ages.rewound {
+                ages = Ages(state, spans)
+            } else if spans != ages.spans {
+                let deleted = ages.deleted
+                ages = Ages(state, spans)
+                ages.deleted = deleted
+            }
+            for each in [\Ages.deleted, \.history, \.overdue, \.trail, \.overdueTrail] {
+                ages[keyPath: each].advance(to: state.applied.revision, clocks: .now)
+            }
+            return ages
         }
     }
 
@@ -105,21 +118,9 @@ final class Housekeeping: Sendable {
 
     /// What the members say that answer in time.
     private func needs(of members: [UInt64]) async -> [UInt64: NodeNeeds] {
-        let (own, deadline) = (node.commands.node, NIODeadline.now() + IntegrityPeers.patience)
-        return await withTaskGroup(of: (UInt64, NodeNeeds?).self) { group in
-            for member in members where member != own {
-                group.addTask { [self] in
-                    do throws(HoldfastError) {
-                        return (member, try await peers.ask(member, SpaceRequests.needs, Nothing(), deadline: deadline))
-                    } catch {
-                        node.log(.debug, "Node \(member) did not say what its watches need.", ["reason": error.message])
-                        return (member, nil)
-                    }
-                }
-            }
-            var all = [own: await NodeNeeds(watches)]
-            for await (member, needs) in group { all[member] = needs }
-            return all
-        }
+        let own = node.commands.node
+        var all = await times.peers.needs(of: members.filter { $0 != own }, at: node)
+        all[own] = await NodeNeeds(watches)
+        return all
     }
 }

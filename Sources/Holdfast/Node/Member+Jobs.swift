@@ -21,6 +21,7 @@ extension Member {
                 await abuse.run(at: services, events: events)
             },
             MemberJob("housekeeping", isAwaited: false) { [housekeeping] in await housekeeping.run() },
+            MemberJob("kept times", isAwaited: false) { [housekeeping] in await housekeeping.times.run() },
             MemberJob("access log", isAwaited: false) { [accessLog] in await accessLog.run() },
             MemberJob("disk use", isAwaited: false) { [use = parts.diskUse] in await use.run() },
             MemberJob("vitals", isAwaited: false) { [vitals = parts.vitals] in await vitals.run() },

@@ -172,7 +172,7 @@ final class Member: Sendable {
             onFault: { fault.report($0) })
         accessLog = AccessLog(
             directory: stores.directory.layout.audit, node: identity.node,
-            keptMilliseconds: configuration.auditMilliseconds, lost: figures.auditEventsLost, logger: logger,
+            lost: figures.auditEventsLost, logger: logger,
             table: { state.access }, isDiskFull: { [space] in space.report.isFull }, onRefusal: abuse.refused)
         let snapshots = SnapshotCounters()
         shelf = SnapshotShelf(
@@ -255,7 +255,9 @@ final class Member: Sendable {
             looks: looks, connections: SiteConnections(state: state, loops: loops, settings: settings, logger: logger),
             logger: logger, beforeSeedRows: configuration.beforeSeedRows
         )
-        housekeeping = Housekeeping(node: services, peers: peers, watches: watches, configuration: configuration)
+        housekeeping = Housekeeping(
+            times: Timekeeper(node: services, peers: peers, versions: versions, configuration: configuration),
+            watches: watches, accessLog: accessLog)
         backups = BackupService(
             node: services, rows: stores.rows, scrub: scrub, peers: peers, accessLog: accessLog,
             configuration: configuration)

@@ -343,7 +343,8 @@ extension NodeConfiguration {
     fileprivate func check() throws(HoldfastError) {
         let times = [
             heartbeatMilliseconds, electionMilliseconds, timeoutMilliseconds, uploadIdleMilliseconds, sweepMilliseconds,
-            scrubMilliseconds, absenceMilliseconds, historyMilliseconds, certificateMilliseconds, auditMilliseconds,
+            scrubMilliseconds, absenceMilliseconds, historyMilliseconds ?? 0, certificateMilliseconds,
+            auditMilliseconds ?? 0,
             replaceAfterMilliseconds, replaceGapMilliseconds, bucketDelayMilliseconds,
         ]
         guard times.allSatisfy({ $0 <= Self.millisecondsMax }) else {

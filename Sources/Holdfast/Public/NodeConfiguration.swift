@@ -82,11 +82,12 @@ public struct NodeConfiguration: Sendable {
     public var bucketScrubPercent = 100
     /// False for the copy that a drill makes. It writes no hold into the bucket.
     var holdsBucket = true
-    /// How long the objects of a freed version stay in the bucket, and how long a silent cluster's hold lasts. The
-    /// leader's setting counts.
-    public var bucketGraceMilliseconds = 7 * 86_400_000
-    /// How long they stay at most for a backup that lists the version and lacks its bytes. The leader's setting counts.
-    public var bucketGraceMillisecondsMax = 90 * 86_400_000
+    /// How long the objects of a freed version stay in the bucket, and how long a silent cluster's hold lasts: at first
+    /// seven days. The cluster stores it like `historyMilliseconds`.
+    public var bucketGraceMilliseconds: Int?
+    /// How long they stay at most for a backup that lists the version and lacks its bytes: at first 90 days. The cluster
+    /// stores it like `historyMilliseconds`.
+    public var bucketGraceMillisecondsMax: Int?
     /// False for a command that opens a directory, and does not know how its node wants the chunks.
     package var convertsChunks = true
     /// False for `holdfast serve`, which maps no tensors.
@@ -104,10 +105,11 @@ public struct NodeConfiguration: Sendable {
     public var uploadIdleMilliseconds = 24 * 3_600_000
     /// How often a node looks for chunks that nothing names.
     public var sweepMilliseconds = 60_000
-    /// How long old values of keys are kept. The leader's setting counts.
-    public var historyMilliseconds = 24 * 3_600_000
-    /// How long the audit trail is kept: a year. The leader's setting counts; give both sites the same.
-    public var auditMilliseconds = 366 * 24 * 3_600_000
+    /// How long old values of keys are kept: at first a day. The cluster stores the longest time that a member has
+    /// here, and nil changes nothing.
+    public var historyMilliseconds: Int?
+    /// How long the audit trail is kept: at first a year. The cluster stores it like `historyMilliseconds`.
+    public var auditMilliseconds: Int?
     /// How often a node reads everything that it keeps at rest and compares it with its names and checksums: once a week.
     public var scrubMilliseconds = 7 * 24 * 3_600_000
     /// Bytes of chunks a second that such a scrub reads.
@@ -183,7 +185,7 @@ public struct NodeConfiguration: Sendable {
 
     /// Throws unless the settings about the bucket can work.
     func checkBucket() throws(HoldfastError) {
-        guard bucketGraceMilliseconds > 0, bucketGraceMillisecondsMax > 0 else {
+        guard bucketGraceMilliseconds ?? 1 > 0, bucketGraceMillisecondsMax ?? 1 > 0 else {
             throw HoldfastError(
                 .invalidArgument, "bucketGraceMilliseconds and bucketGraceMillisecondsMax must be more than 0.")
         }

@@ -55,11 +55,14 @@ enum AuditRequests {
                 return try await call.parts.accessLog.page(of: asked.part, below: asked.below, asked.filter)
             },
             .task(head) { (_, call) async throws(HoldfastError) in
-                let (members, kept) = (call.parts.state.now.members.everyone, call.parts.accessLog.keptMilliseconds)
+                let (now, own) = (call.parts.state.now, call.parts.backups.configuration.keptTimes)
+                let members = now.members.everyone
                 let endpoints = call.parts.services.endpoints
                 return try await read(call) { rows in
                     let (view, base) = (try SiteView(loading: rows), try Trail.base(rows: rows))
                     let gap = try Trail.gaps(rows: rows).last?.through
+                    let stored = try call.parts.services.state.keptTimes.atLeast(.shared(in: rows))
+                    let kept = stored.audit ?? own.audit ?? KeptTimes.auditDefault
                     return TrailHead(
                         site: view.site, isStandby: view.record.role == .standby, members: members,
                         endpoints: endpoints, otherSite: view.record.peer?.endpoints ?? [], keptMilliseconds: kept,

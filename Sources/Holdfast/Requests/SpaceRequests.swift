@@ -45,7 +45,11 @@ enum SpaceRequests {
                         for: call.rights, view)
                 }
             },
-            .task(needs) { (_, call) async throws(HoldfastError) in await NodeNeeds(call.service.watches) },
+            .task(needs) { (_, call) async throws(HoldfastError) in
+                var needs = await NodeNeeds(call.service.watches)
+                needs.keptTimes = call.parts.backups.configuration.keptTimes
+                return needs
+            },
         ]
     }
 }
@@ -99,6 +103,8 @@ struct NodeNeeds: Codable, Sendable {
     var timeMilliseconds: UInt64
     /// The oldest revision that one of its watches needs; nil without watches.
     var watchedRevision: UInt64?
+    /// The times that its settings name.
+    var keptTimes: KeptTimes?
 
     init(_ watches: WatchHub) async {
         watchedRevision = await watches.oldestNeeded()

@@ -94,8 +94,8 @@ struct ServeSettings {
         try set(.rowCacheBytes, &configuration.rowCacheBytes)
         try set(.uploadIdleMilliseconds, &configuration.uploadIdleMilliseconds)
         try set(.sweepMilliseconds, &configuration.sweepMilliseconds)
-        try set(.auditMilliseconds, &configuration.auditMilliseconds)
-        try set(.historyMilliseconds, &configuration.historyMilliseconds)
+        configuration.auditMilliseconds = try number(.auditMilliseconds)
+        configuration.historyMilliseconds = try number(.historyMilliseconds)
         try set(.logBytesMax, &configuration.logBytesMax)
         try set(.logEntriesMax, &configuration.logEntriesMax)
         try set(.absenceMilliseconds, &configuration.absenceMilliseconds)
@@ -105,8 +105,8 @@ struct ServeSettings {
         configuration.chunkForm = try chunkForm() ?? .raw
         configuration.cacheBytes = try number(.cacheBytes)
         try set(.bucketDelayMilliseconds, &configuration.bucketDelayMilliseconds)
-        try set(.bucketGraceMilliseconds, &configuration.bucketGraceMilliseconds)
-        try set(.bucketGraceMillisecondsMax, &configuration.bucketGraceMillisecondsMax)
+        configuration.bucketGraceMilliseconds = try number(.bucketGraceMilliseconds)
+        configuration.bucketGraceMillisecondsMax = try number(.bucketGraceMillisecondsMax)
         try set(.bucketScrubBytesPerSecond, &configuration.bucketScrubBytesPerSecond)
         try set(.bucketScrubPercent, &configuration.bucketScrubPercent)
         if let text = values[.alertCommand]?.text, !text.isEmpty {
@@ -145,7 +145,8 @@ struct ServeSettings {
         property = try number(name) ?? property
     }
 
-    private func number(_ name: Name) throws(Failure) -> Int? {
+    /// Nil if this setting is not given.
+    func number(_ name: Name) throws(Failure) -> Int? {
         guard let value = values[name] else { return nil }
         let withUnit: UInt64? =
             if name.rawValue.contains("Milliseconds") {

@@ -30,6 +30,8 @@ package struct Applier: Sendable {
     package internal(set) var site = SiteRecord()
     /// Whether this site acts by itself.
     package internal(set) var automation = AutomationRecord()
+    /// How long this site keeps things.
+    package internal(set) var keptTimes = KeptTimes()
     /// The home of this site's chunks; nil if that is the disks alone.
     package internal(set) var bucket: BucketRecord?
     /// Tokens and roles.
@@ -88,6 +90,7 @@ package struct Applier: Sendable {
         roster = try Roster(loading: rows)
         trust = try rows.value(Trust.self, at: RowKey.trust)
         automation = try rows.value(AutomationRecord.self, at: RowKey.automation) ?? AutomationRecord()
+        keptTimes = try rows.value(KeptTimes.self, at: RowKey.keptTimes) ?? KeptTimes()
         bucket = try BucketRecord.read(from: rows)
         lineage = try ModelReader.lineage(rows: rows)
         featureVersion = try ModelReader.featureVersion(rows: rows)
@@ -391,6 +394,10 @@ package struct Applier: Sendable {
             state.commands = try ErasedRows.with(group.overlay) { [count = state.commands] rows throws(RowError) in
                 try UploadNumbers.count(from: count, hasOddRanges: isOdd, rows: rows)
             }
+        }
+        if featureVersion < FeatureVersion.sixth, version >= FeatureVersion.sixth, state.revision > 0 {
+            keptTimes.isInherited = true
+            group.overlay.put(RowKey.keptTimes, keptTimes.encoded())
         }
         featureVersion = version
         var row = ByteWriter()

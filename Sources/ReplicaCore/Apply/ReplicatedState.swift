@@ -21,6 +21,8 @@ package struct ReplicatedState: Sendable {
     package var site = SiteRecord()
     /// Whether this site acts by itself.
     package var automation = AutomationRecord()
+    /// How long this site keeps things. See also `KeptTimes.shared(in:)`.
+    package var keptTimes = KeptTimes()
     /// The home of this site's chunks; nil if that is the disks alone.
     package var bucket: BucketRecord?
     /// Tokens and roles.
@@ -61,6 +63,7 @@ extension Applier {
         replicated.featureVersion = featureVersion
         replicated.site = site
         replicated.automation = automation
+        replicated.keptTimes = keptTimes
         replicated.bucket = bucket
         replicated.access = access
         replicated.isSeeding = seed != nil

@@ -52,6 +52,7 @@ extension Applier {
             case .expire(let revision): try expireTrail(from: base, through: revision, &group)
             case .keep(let signatures): try keep(signatures, above: base, &group)
             case .fill(let page): try fillGap(page, above: base, &group)
+            case .retain(let times): try store(times, &group)
             }
         return flaw.map { .refused(Refusal(.preconditionFailed, $0)) } ?? .done(revision: state.revision)
     }

@@ -6,6 +6,8 @@ package enum AuditCommand: Sendable, Hashable {
     case keep([TrailSignature])
     /// Fills the upper end of a gap. A page without records says that the other site's trail begins there.
     case fill(TrailPage)
+    /// Stores how long the trail and other things are kept.
+    case retain(KeptTimes)
 }
 
 extension AuditCommand: Coded {
@@ -22,6 +24,9 @@ extension AuditCommand: Coded {
         case .fill(let page):
             writer.byte(3)
             page.encode(into: &writer)
+        case .retain(let times):
+            writer.byte(4)
+            times.encode(into: &writer)
         }
     }
 
@@ -30,6 +35,7 @@ extension AuditCommand: Coded {
         case 1: return .expire(through: try reader.varint())
         case 2: return .keep(try .decode(from: &reader))
         case 3: return .fill(try .decode(from: &reader))
+        case 4: return .retain(try .decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)
         }
     }

@@ -19,7 +19,7 @@ extension Applier {
             return nil
         }
         let pointer = spellings.first { $0.sameAs == home }
-        let advice = pointer.map { " To free the name, use: holdfast model delete \($0.name)" } ?? ""
+        let advice = pointer.map { " To free the name, use: holdfast model delete \($0.name) --all" } ?? ""
         return Refusal(
             .alreadyExists,
             "\(name) is another name of the fetched model \(home), and cannot get versions of its own. Use that model, "

@@ -264,6 +264,8 @@ enum RowKey {
     static let automation: [UInt8] = [metaByte, 19]
     /// The replicated feature version; absent while it is the first.
     static let featureVersion: [UInt8] = [metaByte, 24]
+    /// This site's `KeptTimes`; absent until they first change.
+    static let keptTimes: [UInt8] = [metaByte, 25]
 
     /// This cluster's part in a pair of sites; absent while it was never in one.
     static let site: [UInt8] = [metaByte, 32]

@@ -59,6 +59,9 @@ extension ClusterTests {
             try await withCluster(1, configure: { ($0.historyMilliseconds, $0.auditMilliseconds) = (100, 200) }) {
                 cluster in
                 let store = try cluster.store(1)
+                try await eventually("the times are stored") {
+                    try cluster.node(1).member?.state.now.keptTimes.audit == 200
+                }
                 for key: Key in ["a", "b", "c"] { try await store.put(key, "") }
                 try await eventually("two records have expired") {
                     try await store.events().compactMap(\.revision) == [3]

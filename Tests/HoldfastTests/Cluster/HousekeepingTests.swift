@@ -10,6 +10,7 @@ extension ClusterTests {
             try await withCluster(configure: { $0.historyMilliseconds = 100 }) { cluster in
                 let client = try await cluster.client()
                 let member = try #require(try cluster.node(try await cluster.follower()).member)
+                try await eventually("the time is stored") { member.state.now.keptTimes.history == 100 }
                 let request = WatchRequest(keys: KeyScope.key("quiet").selector, space: .user, from: 2)
                 let held = try #require(
                     await member.replica.loop.run {

@@ -12,7 +12,7 @@ import Testing
 @Suite struct AccessLogTests {
     private func log(in scratch: ScratchDirectory, isFull: Shared<Bool> = Shared(false)) -> AccessLog {
         AccessLog(
-            directory: scratch("audit"), node: 1, keptMilliseconds: 1_000_000, lost: Counter(label: "lost"),
+            directory: scratch("audit"), node: 1, lost: Counter(label: "lost"),
             logger: Logger(label: "test"), table: { AccessTable() }, isDiskFull: { isFull.withLock { $0 } })
     }
 

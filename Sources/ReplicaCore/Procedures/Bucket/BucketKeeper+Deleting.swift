@@ -14,7 +14,7 @@ extension BucketKeeper {
         await whileLeading("delete objects in the bucket", every: settings.sweepMilliseconds, rests: true) {
             record, failures throws(Refusal) in
             do throws(Refusal) {
-                if hasMarks, record.takesChunks { try await deleteDue(record) }
+                if hasMarks, settings.knowsGrace, record.takesChunks { try await deleteDue(record) }
                 host.noteSweep(nil)
             } catch {
                 if failures > 0, error.isAboutBucket { host.noteSweep(error) }
@@ -75,7 +75,7 @@ extension BucketKeeper {
             throw Refusal(
                 .notFound,
                 "The bucket has nothing of \(name) to purge. If this cluster lists it, type first: holdfast model delete "
-                    + "\(name) --now")
+                    + "\(name)\(name.contains("@") ? "" : " --all") --now")
         }
         if !sweep.contents.isEmpty, !sweep.versions.values.contains(where: { sweep.isNamed($0.stored) }) {
             throw Refusal(
@@ -303,7 +303,7 @@ extension BucketKeeper {
         }
     }
 
-    /// A former owner or a clone may have objects of an erased version too. Only its record leads a check to these.
+    /// A former owner or a clone may have objects of an erased version too. Only its record leads a purge to these.
     private func noteUnmarked(_ sweep: inout BucketSweep, _ record: BucketRecord, _ bucket: any OpenBucket)
         async throws(Refusal)
     {

@@ -8,17 +8,18 @@
 /// 4. That may be wrong. So it deletes no object that another cluster holds, or that the record of a version keeps.
 package struct BucketKeeper<Host: BucketServices>: Sendable {
     let host: Host
-    let settings: BucketSettings
+    private let ownSettings: BucketSettings
     let writers: RecordWriters
 
     var node: Host.Node { host.node }
+    var settings: BucketSettings { ownSettings.following(node.state) }
     var milliseconds: UInt64 { node.now / 1_000_000 }
     /// Until every member knows marks, the leader only stores and checks.
     var hasMarks: Bool { node.state.featureVersion >= FeatureVersion.fifth }
 
     /// - Parameter writers: the same for all keepers of a node.
     package init(at host: Host, settings: BucketSettings, writers: RecordWriters) {
-        (self.host, self.settings, self.writers) = (host, settings, writers)
+        (self.host, ownSettings, self.writers) = (host, settings, writers)
     }
 
     /// Runs until it is cancelled.
@@ -40,7 +41,7 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
     ///
     /// - Parameter rests: work that takes long is followed by a longer pause.
     func whileLeading(
-        _ task: String, every interval: UInt64, rests: Bool = false,
+        _ task: String, every interval: @autoclosure () -> UInt64, rests: Bool = false,
         reasons: (ReplicatedState, BucketRecord) -> [UInt64] = { _, _ in [] },
         work: (BucketRecord, _ failures: UInt64) async throws(Refusal) -> Void
     ) async {
@@ -53,14 +54,15 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
             guard let term = node.ledTerm, let record = state.bucket else { continue }
             pause = settings.tickMilliseconds
             var now = [term, record.number, record.era, record.secrets.high, UInt64(state.featureVersion)]
-            now += [record.isLeaving ? 1 : 0, record.isOwn ? 1 : 0] + reasons(state, record)
+            now += [record.isLeaving ? 1 : 0, record.isOwn ? 1 : 0, settings.graceMilliseconds]
+            now += reasons(state, record)
             guard now != seen || milliseconds >= due else { continue }
             do throws(Refusal) {
                 let begun = milliseconds
                 try await work(record, failures)
                 let time = rests ? milliseconds - begun : 0
                 (seen, due, failures) = (
-                    now, milliseconds + max(interval, time < settings.lookMilliseconds * 4 ? 0 : time * 10), 0
+                    now, milliseconds + max(interval(), time < settings.lookMilliseconds * 4 ? 0 : time * 10), 0
                 )
                 pause = max(pause, min(time * 10, settings.lookMilliseconds / 6))
             } catch {

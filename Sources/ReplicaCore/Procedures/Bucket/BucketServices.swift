@@ -100,8 +100,10 @@ package struct BucketSettings: Sendable {
     /// The share of the objects that such a reading takes.
     package var readPercent: UInt64 = 100
     /// How long a marked object stays, and how long at most for a backup.
-    package var graceMilliseconds: UInt64 = 7 * 86_400_000
-    package var graceMillisecondsMax: UInt64 = 90 * 86_400_000
+    package var graceMilliseconds = KeptTimes.graceDefault
+    package var graceMillisecondsMax = KeptTimes.graceMaxDefault
+    /// False for a process that only opens the directory, and knows nothing of its node's grace period.
+    package var knowsGrace = true
     /// False for the copy that a drill makes.
     package var holds = true
     /// How often the leader sees whether the state asks for work, and how often it looks without a reason.
@@ -114,6 +116,18 @@ package struct BucketSettings: Sendable {
     package var batch = 32
 
     package init() {}
+
+    /// The same with the grace periods that the cluster has stored.
+    package func following(_ state: ReplicatedState) -> BucketSettings {
+        let times = state.keptTimes
+        var settings = self
+        settings.graceMilliseconds = times.grace ?? graceMilliseconds
+        settings.graceMillisecondsMax = times.graceMax ?? graceMillisecondsMax
+        if times.grace != nil || state.featureVersion >= FeatureVersion.sixth && !times.isInherited {
+            settings.knowsGrace = true
+        }
+        return settings
+    }
 
     /// How often the leader renews its hold, and how often it looks for objects that are due.
     var holdMilliseconds: UInt64 { min(max(graceMilliseconds / 10, 200), 10_000) }

@@ -1,0 +1,31 @@
+import ReplicaCore
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import Holdfast
+
+extension ClusterTests {
+    @Suite struct KeptTimesTests {
+        @Test func `the setting of one member is stored, and outlasts that member`() async throws {
+            let decade = 10 * Int(KeptTimes.auditDefault)
+            let isFirst = Shared(true)
+            try await withCluster(configure: {
+                if isFirst.withLock({ exchange(&$0, with: false) }) { $0.auditMilliseconds = decade }
+            }) { cluster in
+                for id in cluster.ids {
+                    try await eventually("node \(id) has the time") {
+                        try cluster.node(id).member?.state.now.keptTimes.audit == UInt64(decade)
+                    }
+                }
+                for id in cluster.ids {
+                    try await cluster.stop(id)
+                    try await cluster.start(id)
+                }
+                let leader = try #require(try cluster.node(try await cluster.leader()).member)
+                await leader.housekeeping.round()
+                #expect(try await leader.housekeeping.times.spans().audit == UInt64(decade))
+            }
+        }
+    }
+}
