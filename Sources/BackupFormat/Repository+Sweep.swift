@@ -17,8 +17,12 @@ extension Repository {
     /// Forgets one backup at somebody's wish, and sweeps. Returns the bytes that this has freed: none in a
     /// bucket with versions.
     ///
-    /// - Parameter owner: only its backups may go; nil for a caller who has the key.
-    package func forget(_ word: String, as owner: Lineage?) async throws(HoldfastError) -> UInt64 {
+    /// - Parameters:
+    ///   - owner: only its backups may go; nil for a caller who has the key.
+    ///   - cluster: what that owner has.
+    package func forget(_ word: String, as owner: Lineage?, cluster: LiveHistory? = nil, allowingLoss: Bool)
+        async throws(HoldfastError) -> UInt64
+    {
         let catalog = try await catalog()
         let id: String
         if let damaged = catalog.unreadableBackup(word) {
@@ -47,6 +51,9 @@ extension Repository {
                 .preconditionFailed,
                 "The repository allows no deletion, so backup \(id) stays and no space is freed. Use credentials that "
                     + "may delete, with --repository URL --key FILE.")
+        }
+        if !allowingLoss, let backup = catalog.backups.first(where: { $0.id == id }) {
+            try HoldfastError.refuse(losing: await losses(without: backup, in: catalog, cluster: cluster))
         }
         try await forget([id])
         do throws(HoldfastError) {
@@ -288,5 +295,75 @@ extension Repository {
                 guard error.code == .permissionDenied else { throw error }
             }
         }
+    }
+}
+
+/// What a running cluster adds to the copies in a repository.
+package struct LiveHistory: Sendable {
+    /// The versions that somebody has deleted there, and those of which a member has all bytes.
+    var versions: [StoredVersion]
+    var revision: UInt64
+    var leaps: [Leaps.Gap]
+
+    package init(versions: [StoredVersion], revision: UInt64, leaps: [Leaps.Gap]) {
+        (self.versions, self.revision, self.leaps) = (versions, revision, leaps)
+    }
+
+    fileprivate func continues(_ backup: BackupManifest) -> Bool {
+        backup.revision <= revision && !leaps.contains { $0.after < backup.revision && backup.revision < $0.first }
+    }
+}
+
+// What only one backup has.
+extension Repository {
+    /// The versions that nobody has deleted and the writes, of which neither another backup nor the cluster has a copy.
+    ///
+    /// - Parameter cluster: the backup's owner, if it is the one that asks.
+    func losses(without backup: BackupManifest, in catalog: Catalog, cluster: LiveHistory?) async -> [String] {
+        let verdicts = catalog.verdicts
+        let others = catalog.backups.filter { $0.id != backup.id && verdicts[$0.id]?.damage == nil }
+        var versions: [BackupContents.Version] = []
+        do throws(HoldfastError) {
+            versions = try await contents(of: backup).versions.filter { $0.list != nil && !$0.deleted }
+        } catch {
+            // Nothing can be restored without that object.
+            return error.isDamage
+                ? [] : ["perhaps what backup \(backup.id) has, which cannot be read (\(error.message))"]
+        }
+        let live = Dictionary(grouping: cluster?.versions ?? [], by: \.record.root)
+        versions.removeAll { version in
+            live[version.root]?.contains { !$0.record.isDeleted || $0.fullName == version.label } == true
+        }
+        var isContinued = cluster?.continues(backup) == true
+        for other in others.reversed() where !versions.isEmpty || !isContinued {
+            // A backup that cannot be read is no copy.
+            guard let listed = try? await contents(of: other).versions else { continue }
+            let held = Set(listed.filter { $0.list != nil }.map(\.root))
+            versions.removeAll { held.contains($0.root) }
+            guard catalog.continues(backup, with: other) else { continue }
+            isContinued = true
+            // What a later state of the same history lacks was deleted. Only its own site knows of an orphan.
+            let kept = Set(listed.filter { !$0.deleted }.map(\.root))
+            versions.removeAll { !kept.contains($0.root) && (!$0.isOrphan || other.timeline == backup.timeline) }
+        }
+        return versions.map { $0.isOrphan ? $0.label : "the version \($0.label)" }
+            + (isContinued ? [] : ["the keys, aliases and audit trail at revision \(backup.revision)"])
+    }
+}
+
+extension Catalog {
+    /// Whether the history of the other backup has all revisions of this one.
+    fileprivate func continues(_ backup: BackupManifest, with other: BackupManifest) -> Bool {
+        guard other.revision != backup.revision else { return other.hash == backup.hash }
+        let (revision, leaps) = (backup.revision, other.leaps ?? [])
+        guard other.revision > revision, other.contradicts != backup.id,
+            !leaps.contains(where: { $0.after < revision && revision < $0.first })
+        else { return false }
+        guard other.timeline.owner == backup.timeline.owner else {
+            // A restored or recovered cluster leaps from the last revision that it has.
+            return other.succeeds?.owners.contains(backup.timeline.owner) == true
+                && leaps.contains { $0.after >= revision }
+        }
+        return givenUp(revision, in: backup.timeline) == nil
     }
 }

@@ -40,6 +40,10 @@ class Store(Caller):
         self("model", "delete", version, "--now", "--force")
         del self.written.models[version]
 
+    def erase(self, *words, **options):
+        """Removes from the bucket what `delete` has freed."""
+        return self("bucket", "purge", "--erased", "--yes", *words, **options)
+
 
 class Local(Store):
     """A store without a node. Its commands get --local."""

@@ -217,7 +217,7 @@ class Tour:
         heading("5. The model is deleted by mistake, and comes back from a backup")
         narrate("A deletion can be undone for a day, and a version with an alias cannot be deleted. "
                 "This command overrides both. The standby copies the mistake within a second.")
-        show(f"holdfast model delete {NAME} --now --force")
+        show(f"holdfast model delete {NAME} --all --now --force")
         check(not self.east.json("model", "list")["models"], "the model is still there")
         self.traffic.await_answers("1")
         narrate("The server keeps the version that it has. And each push has started a backup.")

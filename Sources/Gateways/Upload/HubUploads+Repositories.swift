@@ -45,7 +45,7 @@ extension HubUploads {
         }
         // A model that was fetched in part has no visible version.
         if try await author.home?.fetched == author.name ? true : !versions(of: author, visit).isEmpty {
-            try await author.store.deleteModel(ModelReference(name: author.name), force: true)
+            try await author.store.deleteModel(ModelReference(name: author.name), all: true, force: true)
         }
         await newRepositories.remove(of: author.name)
         return WebResponse(.ok)

@@ -357,15 +357,16 @@ final class BackupKeeper: Sendable {
     }
 
     /// Removes a backup at a caller's wish. This also ends the warning about a backup that has disappeared.
-    func forget(_ id: String) async throws(HoldfastError) -> UInt64 {
+    func forget(_ id: String, allowingLoss: Bool) async throws(HoldfastError) -> UInt64 {
         let owner = try requireDuty().owner
         if state.withLock({ $0.standing.vanished == id && $0.standing.vanished.take() != nil }) { return 0 }
         return try await writing.run(BackupMeter()) { () throws(HoldfastError) in
             let freed = try await reading.run(BackupMeter()) { () throws(HoldfastError) in
                 try await requireRepository()
+                let cluster = try await service.liveHistory()
                 // No reading comes between, so this backup does not count as one that has disappeared.
                 defer { state.withLock { if $0.standing.newest?.hasPrefix(id) == true { $0.standing.newest = nil } } }
-                return try await repository.forget(id, as: owner)
+                return try await repository.forget(id, as: owner, cluster: cluster, allowingLoss: allowingLoss)
             }
             try await catalog()
             return freed

@@ -11,6 +11,8 @@ enum BucketRequests {
     static let leave = job("bucket.leave", Nothing.self, answers: Nothing.self)
     static let check = job("bucket.check", BucketCheckWish.self, answers: BucketCheck.self)
     static let purge = job("bucket.purge", BucketPurge.Wish.self, answers: BucketPurge.self)
+    /// A purge with `isErasedOnly`. A leader that overlooked that field would delete more.
+    static let erase = job("bucket.erase", BucketPurge.Wish.self, answers: BucketPurge.self)
     static let `import` = job("bucket.import", BucketImportWish.self, answers: BucketImport.self)
 
     // Between nodes.
@@ -33,6 +35,7 @@ enum BucketRequests {
             handler(check) { (wish, service) throws(HoldfastError) in try await service.check(readsAll: wish.readsAll)
             },
             handler(purge) { (wish, service) throws(HoldfastError) in try await service.purge(wish) },
+            handler(erase) { (wish, service) throws(HoldfastError) in try await service.erase(wish) },
             handler(`import`) { (wish, service) throws(HoldfastError) in try await service.importVersions(wish) },
             .task(node) { _, call in call.parts.bucket.report },
             .task(visit) { (asked, call) async throws(HoldfastError) in

@@ -3,10 +3,9 @@ internal import NIOCore
 internal import ObjectStores
 internal import ReplicaCore
 
-// `bucket check`: the leader looks for bad objects, erases, and says what it has found.
+// `bucket check`: the leader looks for bad objects and for what waits to be erased, and says what it has found.
 extension BucketService {
-    /// Lists the bucket now, and reads all of it if that is asked for. The owner also erases what `delete --now` has
-    /// freed.
+    /// Lists the bucket now, and reads all of it if that is asked for. It deletes nothing.
     func check(readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         let record = try await currentRecord()
         if readsAll { state.withLock { $0.fullChecks += 1 } }
@@ -23,19 +22,20 @@ extension BucketService {
     private func check(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         var check = try await findBadObjects(record, readsAll: readsAll)
         guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {
-            let why = record.isOwn ? "not every node is upgraded yet" : "this cluster only reads the bucket"
-            check.findings?.append("Nothing is erased, because \(why).")
+            if !record.isOwn { check.findings?.append("This cluster only reads the bucket.") }
             if !record.isOwn, try await link.opened(record) != nil {
                 try await checkRecords(record, into: &check)
                 if readsAll { try await readVersionsWithoutRows(record, into: &check) }
             }
             return check
         }
-        if let reason = await lagBehindPrimary() {
-            check.findings?.append("WARNING: What the primary has deleted lately is NOT erased here. \(reason)")
-        }
         do throws(HoldfastError) {
-            try await erase(record, into: &check)
+            var dry = BucketSweep(.erased)
+            dry.isDry = true
+            let (plan, isFull) = try await survey(dry, record)
+            if isFull { try await checkRecords(record, into: &check) }
+            check.findings? += plan.findings ?? []
+            check.heldObjects = plan.heldObjects
         } catch {
             // The leader deletes nothing while a record is damaged. The check still reports its other findings.
             guard error.code == .corrupted else { throw error }
@@ -157,7 +157,7 @@ extension BucketService {
                 throw error
             }
         }
-        var check = BucketCheck(objects: findings.objects, deletedObjects: 0, badObjects: findings.bad, heldObjects: 0)
+        var check = BucketCheck(objects: findings.objects, badObjects: findings.bad, heldObjects: 0)
         // A chunk without a row can be lost too, as after a restore.
         let lost = try await node.answering { () throws(ReplicaCore.Refusal) in
             if hasKey { try await keeper.findLost(record) }
@@ -171,48 +171,73 @@ extension BucketService {
         return check
     }
 
-    private func erase(_ record: BucketRecord, into check: inout BucketCheck) async throws(HoldfastError) {
+    /// Sweeps what `delete --now` has freed. The findings say which versions are erased, and why others are not.
+    func erasure(_ wish: BucketSweep, _ record: BucketRecord) async throws(HoldfastError) -> BucketPurge {
+        try await survey(wish, record).purge
+    }
+
+    private func survey(_ wish: BucketSweep, _ record: BucketRecord) async throws(HoldfastError) -> (
+        purge: BucketPurge, isBucketFull: Bool
+    ) {
+        let lag = await lagBehindPrimary().map { ["What the primary has deleted lately is NOT erased here. \($0)"] }
         let waiting = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.versionsWaitingForStandby(record)
         }
-        let swept = try await sweep(BucketSweep(.erased), record)
-        if swept.isBucketFull {
-            check.findings?.append("WARNING: The bucket is full, so the leader cannot update or repair its records.")
-            try await checkRecords(record, into: &check)
-        }
-        let erased = BucketPurge(swept)
+        let swept = try await sweep(wish, record)
+        var purge = BucketPurge(swept)
+        var failures =
+            (lag ?? []) + waiting.map { "\($0) is NOT erased. The second site does not have its deletion yet." }
+        var findings: [String] = []
         let sharing = Set(swept.versions.values.filter(\.hasKeptChunks).map(\.stored.fullName))
         let partial = Set(swept.versions.values.filter(\.isPartial).map(\.stored.fullName))
-        (check.deletedObjects, check.heldObjects) = (erased.objects, erased.heldObjects)
-        check.findings? +=
-            waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
-            + erased.versions.filter(\.isChosen).map { version in
-                if let reason = version.staysBecause {
-                    let extent = version.losesObjects == true ? " wholly" : ""
-                    return "WARNING: \(version.name) is NOT erased\(extent). \(reason)"
-                }
-                if swept.unknownObjects > 0, partial.contains(version.name) {
-                    return "WARNING: \(version.name) is NOT erased wholly. Its record does not name all of its objects."
-                }
-                let backups = version.backups.joined(separator: ", ")
+        for version in purge.versions where version.isChosen {
+            let backups = version.backups.joined(separator: ", ")
+            if let reason = version.staysBecause {
+                let extent = version.losesObjects == true && !wish.isDry ? " wholly" : ""
+                failures.append("\(version.name) is NOT erased\(extent). \(reason)")
+            } else if swept.unknownObjects > 0, partial.contains(version.name) {
+                failures.append("\(version.name) is NOT erased wholly. Its record does not name all of its objects.")
+            } else if wish.isDry {
+                findings.append(
+                    "\(version.name) is deleted, and the bucket still has it\(backups.isEmpty ? "" : " for the backups \(backups)"). "
+                        + "To erase it, type: holdfast bucket purge --erased")
+            } else {
                 let rest = sharing.contains(version.name) ? ", except for the chunks that other versions have too" : ""
-                return "\(version.name) is erased\(rest)."
-                    + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
+                findings.append(
+                    "\(version.name) is erased\(rest)."
+                        + (backups.isEmpty ? "" : " These backups lack it now: \(backups)."))
             }
+        }
         if swept.arrivingObjects > 0, !swept.versions.values.contains(where: { $0.obstacles.contains(.arriving) }) {
-            check.findings?.append(
-                "WARNING: The leader may still be storing parts of a deleted version, which are NOT erased. Try again in "
-                    + "ten minutes.")
+            failures.append(
+                "The leader may still be storing parts of a deleted version, which are NOT erased. Try again in ten minutes."
+            )
         }
         let undone = swept.versions.values.filter { $0.isFreedHere && !$0.isDeleted && !$0.isChosen }
-        for name in undone.map(\.stored.fullName).sorted() {
-            check.findings?.append(
-                "WARNING: \(name) is NOT erased, because another owner may have undone its deletion. Remove it with: "
-                    + "holdfast bucket purge \(name)")
+        failures += undone.map(\.stored.fullName).sorted().map {
+            "\($0) is NOT erased, because another owner may have undone its deletion. Remove it with: "
+                + "holdfast bucket purge \($0)"
         }
-        check.findings? += keeper.unrecordedDeletions.map { "WARNING: " + Self.warning(unrecorded: $0) }
+        findings += try await remains(after: swept)
+        if try await mayHaveOldVersions(record) {
+            // The grace period or an earlier purge may have deleted them.
+            findings.append(
+                "\(purge.hasRemovals && !wish.isDry ? "WARNING: " : "")The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
+                    + "lifecycle rule remove these.")
+        }
+        purge.findings = failures.map { "WARNING: " + $0 } + findings
+        if !failures.isEmpty { purge.isIncomplete = true }
+        return (purge, swept.isBucketFull)
+    }
+
+    /// What else the bucket has that somebody may believe to be erased, and what is wrong with its records.
+    private func remains(after swept: BucketSweep) async throws(HoldfastError) -> [String] {
+        var findings = keeper.unrecordedDeletions.map { "WARNING: " + Self.warning(unrecorded: $0) }
+        if swept.isBucketFull {
+            findings.append("WARNING: The bucket is full, so the leader cannot update or repair its records.")
+        }
         if swept.unknownObjects > 0 {
-            check.findings?.append(
+            findings.append(
                 "WARNING: A former owner, a clone or release 0.2.0 has left \(Wording.count(swept.unknownObjects, "object")) "
                     + "without a record. A deleted version among them is NOT erased. See: holdfast bucket purge --dry-run"
             )
@@ -222,28 +247,22 @@ extension BucketService {
             // Whoever has erased a model also means its older versions.
             let meant = Set(swept.versions.values.filter(\.isChosen).map(\.stored.name))
             let near = left.filter { meant.contains($0.name) }
-            check.findings?.append(
+            findings.append(
                 "\(near.isEmpty ? "" : "WARNING: ")NOT erased: \(SiteService.list((near.isEmpty ? left : near).map(\.fullName).sorted())). "
                     + "Somebody deleted them without --now, or a former owner did. Remove them with: holdfast bucket purge"
             )
         }
         let freed = swept.versions.values.filter { $0.isFreedHere && $0.isDeleted && !$0.isChosen }.map(\.stored)
         if case let missed = try await missedErasures(among: freed), !missed.isEmpty {
-            check.findings?.append(
+            findings.append(
                 "WARNING: The other site may have erased \(SiteService.list(missed)) while this site was away. "
                     + "To erase them here too, type: holdfast bucket purge")
         }
         for name in swept.versions.values.filter({ $0.isOrphaned && !$0.isChosen }).map(\.stored.fullName).sorted() {
-            check.findings?.append(
+            findings.append(
                 "A failover has left the orphan \(name), which is NOT erased. If no site will replay it, drop it. Then "
                     + "type: holdfast bucket purge \(name)")
         }
-        if try await mayHaveOldVersions(record) {
-            // The grace period or an earlier check may have deleted them.
-            check.findings?.append(
-                "\(erased.hasRemovals ? "WARNING: " : "")The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
-                    + "lifecycle rule remove these.")
-        }
-        check.findings? += swept.repaired.map { "WARNING: The record of \($0) was damaged. It is repaired." }
+        return findings + swept.repaired.map { "WARNING: The record of \($0) was damaged. It is repaired." }
     }
 }

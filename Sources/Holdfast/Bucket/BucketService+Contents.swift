@@ -4,13 +4,30 @@ internal import Synchronization
 
 // What an operator asks of the leader about the bucket's contents: to purge and to import.
 extension BucketService {
-    func purge(_ wish: BucketPurge.Wish) async throws(HoldfastError) -> BucketPurge {
+    /// Removes what `delete --now` has freed, and says what stays.
+    func erase(_ wish: BucketPurge.Wish) async throws(HoldfastError) -> BucketPurge {
+        guard wish.names.isEmpty, wish.holds.isEmpty, wish.content == nil else {
+            throw HoldfastError(.invalidArgument, "--erased takes no names and no holds. Leave one of them out.")
+        }
+        let record = try await ownRecord()
+        if !wish.isDryRun { try await propose(.purge("--erased"), of: record) }
+        var asked = BucketSweep(.erased)
+        (asked.confirmed, asked.isDry) = (wish.confirmed, wish.isDryRun)
+        return try await erasure(asked, record)
+    }
+
+    private func ownRecord() async throws(HoldfastError) -> BucketRecord {
         let record = try await currentRecord(for: "A purge")
         guard record.isOwn else {
             throw HoldfastError(
                 .preconditionFailed,
                 "This cluster only reads the bucket, so it deletes nothing. See: holdfast bucket status")
         }
+        return record
+    }
+
+    func purge(_ wish: BucketPurge.Wish) async throws(HoldfastError) -> BucketPurge {
+        let record = try await ownRecord()
         // With release 0.2.0, two clusters could claim the same prefix. A purge would delete the other cluster's objects.
         if let name = try await link.open(record).foreignClaim() {
             throw HoldfastError(
@@ -34,7 +51,13 @@ extension BucketService {
             asked.endedHolds.append(id)
         }
         if !wish.isDryRun { try await propose(.purge((wish.names + wish.holds).joined(separator: " ")), of: record) }
-        var purge = BucketPurge(try await sweep(asked, record))
+        let swept = try await sweep(asked, record)
+        var purge = BucketPurge(swept)
+        // A version whose chunks all belong to kept versions has nothing to remove.
+        let meant = swept.versions.values.filter {
+            $0.isChosen ? $0.obstacles != [.backedUp] : swept.isNamed($0.stored)
+        }
+        if meant.contains(where: { !$0.isChosen || !$0.obstacles.isEmpty }) { purge.isIncomplete = true }
         let gone = wish.isDryRun ? [] : purge.versions.filter { $0.staysBecause == nil }.map(\.name)
         let left = purge.versions.filter { $0.staysBecause != nil }.map(\.name)
         state.withLock { $0.damagedVersions?.names.removeAll { gone.contains($0) && !left.contains($0) } }

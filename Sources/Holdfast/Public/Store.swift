@@ -135,7 +135,15 @@ public struct Store: Sendable {
     /// Compares, then one of two lists of operations, at one revision.
     ///
     /// Throws `outcomeUnknown` with the detail `revision` where it was applied, its answer was lost, and what it read was too large to be kept.
+    /// Throws `invalidArgument` for a deletion whose prefix or first key is empty.
     public func transaction(_ transaction: Transaction) async throws(HoldfastError) -> TransactionResult {
+        for case .delete(let keys) in transaction.then + transaction.otherwise
+        where keys != .key("") && keys.contains("") {
+            throw HoldfastError(
+                .invalidArgument,
+                "A deletion needs a prefix or a first key that is not empty, so that an unset variable cannot delete all "
+                    + "keys. To begin at the very first key, name a range from the byte 0.")
+        }
         let deadline = self.deadline
         while true {
             let outcome = try await router.command(.transaction(transaction.command), deadline: deadline)
@@ -160,7 +168,13 @@ public struct Store: Sendable {
     }
 
     /// Gives up history below `revision`; reads and watches of lower revisions then throw `compacted`.
-    public func compact(through revision: Revision) async throws(HoldfastError) {
+    ///
+    /// - Throws: `preconditionFailed` with `losses` if the archive of a backup still needs some of that history.
+    public func compact(through revision: Revision, allowingLoss: Bool = false) async throws(HoldfastError) {
+        if !allowingLoss {
+            try HoldfastError.refuse(
+                losing: try await job(BackupRequests.unarchived, LastRevision(revision: revision)).get())
+        }
         _ = try await router.command(.compact(revision: revision), deadline: deadline)
     }
 

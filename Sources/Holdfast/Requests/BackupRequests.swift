@@ -9,7 +9,7 @@ enum BackupRequests {
     static let add = job("backup.add", RepositoryWish.self, answers: BackupSetup.self, for: .everything)
     static let schedule = job("backup.schedule", ScheduleWish.self, answers: BackupList.self, for: .everything)
     static let remove = job("backup.remove", Nothing.self, answers: Nothing.self, for: .everything)
-    static let forget = job("backup.forget", BackupName.self, answers: FreedBytes.self, for: .everything)
+    static let forget = job("backup.forget", ForgetWish.self, answers: FreedBytes.self, for: .everything)
 
     static let repositories = Request(
         "backup.repositories", Nothing.self, answers: RepositoryList.self, for: .cluster(.snapshot), at: .leader,
@@ -21,6 +21,8 @@ enum BackupRequests {
     static let plan = job("backup.plan", RestorePoint.self, answers: RestorePlan.self, for: .cluster(.snapshot))
     /// Removes the claim of such a plan.
     static let release = job("backup.release", BackupName.self, answers: Nothing.self, for: .cluster(.snapshot))
+    /// What would the archives lose by a compaction through this revision?
+    static let unarchived = job("backup.unarchived", LastRevision.self, answers: [String].self, for: .cluster(.compact))
     /// The settings of all members, for a backup that a client writes. Any node answers.
     static let nodes = Request("backup.nodes", Nothing.self, answers: MemberSettings.self, for: .cluster(.snapshot))
 
@@ -49,7 +51,10 @@ enum BackupRequests {
                 return Nothing()
             },
             work(forget) { (asked, keeper, _) throws(HoldfastError) in
-                FreedBytes(bytes: try await keeper.forget(asked.id))
+                FreedBytes(bytes: try await keeper.forget(asked.id, allowingLoss: asked.refusesLoss != true))
+            },
+            handler(unarchived) { (job, service, _) throws(HoldfastError) in
+                try await service.momentsLost(compactingThrough: job.input.revision)
             },
             work(list, isLogged: false) { (_, keeper, _) throws(HoldfastError) in
                 await keeper.writeHeldMark()
@@ -170,6 +175,16 @@ struct ProofWish: Codable, Sendable {
 
 struct BackupName: Codable, Sendable {
     var id: String
+}
+
+struct LastRevision: Codable, Sendable {
+    var revision: UInt64
+}
+
+struct ForgetWish: Codable, Sendable {
+    var id: String
+    /// Nil from a client of release 0.3.0, which cannot ask its user.
+    var refusesLoss: Bool?
 }
 
 struct FreedBytes: Codable, Sendable {

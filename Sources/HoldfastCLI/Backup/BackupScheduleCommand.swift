@@ -112,8 +112,8 @@ struct BackupScheduleCommand: ParsableCommand {
             transform: BackupCommand.rate)
         var limitRate: UInt64?
 
-        @Flag(help: "Save the schedule even if it removes backups.")
-        var yes = false
+        @OptionGroup
+        var consent: Consent
 
         @Flag(help: "Only say which backups it would remove.")
         var dryRun = false
@@ -135,23 +135,20 @@ struct BackupScheduleCommand: ParsableCommand {
             try await global.withStore { store in
                 var repository = try await place.only(at: store)
                 change(&repository.schedule)
-                let removed = try await store.setBackupSchedule(
-                    repository.schedule, of: repository.name, removing: yes, isDryRun: dryRun)
-                let isSaved = !dryRun && (yes || removed.isEmpty)
-                if global.json, !isSaved {
-                    StandardOutput.json(["removes": removed.map(\.id)])
-                } else if !global.json, !removed.isEmpty || dryRun {
-                    Report.print(
-                        ["This schedule removes \(Report.count(removed.count, "backup"))\(removed.isEmpty ? "." : ":")"]
-                            + removed.map { "  \($0.id)  \(Units.time(milliseconds: $0.timeMilliseconds))" })
+                let (schedule, name) = (repository.schedule, repository.name)
+                let removed = try await store.setBackupSchedule(schedule, of: name, isDryRun: dryRun)
+                let lines =
+                    ["This schedule removes \(Report.count(removed.count, "backup"))\(removed.isEmpty ? "." : ":")"]
+                    + removed.map { "  \($0.id)  \(Units.time(milliseconds: $0.timeMilliseconds))" }
+                if dryRun || !removed.isEmpty {
+                    if !global.json { Report.print(lines) }
+                    if global.json, dryRun || !consent.yes { StandardOutput.json(["removes": removed.map(\.id)]) }
+                    if dryRun { return }
+                    try consent.require(for: [], json: global.json)
+                    _ = try await store.setBackupSchedule(schedule, of: name, removing: true)
                 }
-                if isSaved {
-                    BackupScheduleCommand.print(repository, json: global.json)
-                    return try warnIfLocal(global)
-                }
-                if !dryRun {
-                    throw HoldfastError(.preconditionFailed, "Nothing was changed. To remove these backups, add --yes.")
-                }
+                BackupScheduleCommand.print(repository, json: global.json)
+                try warnIfLocal(global)
             }
         }
 

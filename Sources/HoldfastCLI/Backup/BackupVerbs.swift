@@ -196,7 +196,8 @@ struct BackupForget: AsyncParsableCommand {
         abstract: "Remove a backup, and free its space.",
         discussion: """
             Other backups are not affected. Without the oldest backup, point-in-time recovery begins only at the next \
-            one. The command refuses to remove the newest verified backup (exit status 2).
+            one. The command refuses to remove the newest verified backup (exit status 2). If the backup has the last \
+            copy of writes, or of a version that nobody has deleted, the command lists these, and asks.
 
             Example:
               holdfast backup forget 3f9c2a71d4e8b605
@@ -206,6 +207,9 @@ struct BackupForget: AsyncParsableCommand {
     var id: String
 
     @OptionGroup
+    var consent: Consent
+
+    @OptionGroup
     var place: RepositoryOptions
 
     @OptionGroup(title: "Global options")
@@ -213,8 +217,10 @@ struct BackupForget: AsyncParsableCommand {
 
     func run() async throws {
         try await place.each(global, isSingle: true) { backups, _ in
-            let freed = try await BackupCommand.showing("backup forget", json: global.json) { _ in
-                try await backups.forget(id)
+            let freed = try await consent.asking(json: global.json) { allowingLoss in
+                try await BackupCommand.showing("backup forget", json: global.json) { _ in
+                    try await backups.forget(id, allowingLoss: allowingLoss)
+                }
             }
             if global.json { return StandardOutput.json(["freedBytes": freed]) }
             let space =

@@ -160,7 +160,7 @@ struct BenchCommand: AsyncParsableCommand {
                 Figure("publish.p99", latencies.microseconds(99), "us", limit: floor),
                 Figure("publish.requests", Double(latencies.count), "count"),
             ])
-            try await stores[0].deleteModel(ModelReference(name: name), now: true)
+            try await stores[0].deleteModel(ModelReference(name: name), all: true, now: true)
         }
     }
 

@@ -12,10 +12,12 @@ extension BucketCommand {
             discussion: """
                 The command deletes the objects that wait for deletion, and those that other owners left behind. It \
                 lists them first, and asks. It keeps objects on which another cluster has a hold. It keeps the \
-                versions that nobody has deleted, unless you name them.
+                versions that nobody has deleted, unless you name them. The exit status is 1 if a version stays that \
+                it was meant to remove.
 
                 Example:
                   holdfast bucket purge --dry-run
+                  holdfast bucket purge --erased
                 """)
 
         @Argument(
@@ -25,33 +27,40 @@ extension BucketCommand {
         var content: String?
         @Option(help: ArgumentHelp("Release the hold of a cluster that is permanently gone.", valueName: "id"))
         var hold: [String] = []
+        @Flag(help: "Erase only what 'model delete --now' has freed.")
+        var erased = false
         @Flag(help: "Only list what would be deleted.")
         var dryRun = false
-        @Flag(help: "Do not ask.")
-        var yes = false
+        @OptionGroup
+        var consent: Consent
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
             var wish = BucketPurge.Wish()
-            (wish.names, wish.holds, wish.isDryRun) = (try BucketCommand.names(models), hold, dryRun || !yes)
-            wish.content = content
+            (wish.names, wish.holds, wish.isDryRun) = (try BucketCommand.names(models), hold, dryRun || !consent.yes)
+            (wish.content, wish.isErasedOnly) = (content, erased ? true : nil)
             var purge = try await ask(wish)
-            let isEmpty = purge.objects == 0 && hold.isEmpty && purge.versions.allSatisfy { $0.staysBecause != nil }
-            if !dryRun, !yes, !isEmpty {
-                for line in purge.lines(isDone: false) + ["You cannot undo this."] { StandardError.text(line) }
-                guard Input.isConfirmed() else {
-                    throw HoldfastError(
-                        .preconditionFailed, "Nothing was deleted. To go on without the question, add --yes.")
-                }
-                (wish.isDryRun, wish.confirmed) = (false, purge.versions.filter(\.goes).map(\.name))
+            if !dryRun, !consent.yes, purge.objects > 0 || !hold.isEmpty || !purge.goingVersions.isEmpty {
+                try consent.require(for: purge.lines(isDone: false) + ["You cannot undo this."], json: false)
+                (wish.isDryRun, wish.confirmed) = (false, purge.goingVersions.map(\.name))
                 purge = try await ask(wish)
             }
-            if global.json { StandardOutput.json(purge) } else { Report.print(purge.lines(isDone: !dryRun)) }
+            if global.json {
+                StandardOutput.json(purge)
+            } else if let findings = purge.findings, !dryRun {
+                Report.print(
+                    findings + ["Deleted \(Report.count(purge.objects, "object")), \(Units.bytes(purge.bytes))."])
+            } else {
+                Report.print(purge.lines(isDone: !dryRun))
+            }
+            if purge.isIncomplete == true, !dryRun { throw ExitCode(ExitStatus.failed) }
         }
 
         private func ask(_ wish: BucketPurge.Wish) async throws -> BucketPurge {
-            try await global.withStore(showing: "bucket purge") { store, _ in try await store.purgeBucket(wish) }
+            try await global.withStore(showing: "bucket purge") { store, _ in
+                try await store.purgeBucket(wish, allowingLoss: true)
+            }
         }
     }
 
@@ -210,15 +219,11 @@ extension BucketCommand {
     }
 }
 
-extension BucketPurge.Version {
-    /// Whether the list says that this version goes. The operator confirms only such versions.
-    fileprivate var goes: Bool { staysBecause == nil || losesObjects ?? (bytes > 0) }
-}
-
 extension BucketPurge {
     fileprivate func lines(isDone: Bool) -> [String] {
-        var lines = versions.flatMap { version in
-            let goes = version.goes
+        let going = Set(goingVersions)
+        var lines = versions.filter { findings == nil || $0.isChosen }.flatMap { version in
+            let goes = going.contains(version)
             let rest = version.staysBecause == nil ? "record" : "shared objects"
             let what = version.bytes > 0 ? Units.bytes(version.bytes) : "no bytes of its own; \(rest)"
             return (goes ? ["\(version.name): \(what) \(isDone ? "deleted" : "would go")."] : [])

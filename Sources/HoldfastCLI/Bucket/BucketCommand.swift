@@ -104,10 +104,9 @@ struct BucketCommand: AsyncParsableCommand {
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "check",
-            abstract: "Scan for bad objects, and erase what 'delete --now' has freed.",
+            abstract: "Scan for bad objects. This deletes nothing.",
             discussion: """
-                The leader also scans the bucket every week, but erases nothing early. The exit status is 1 if an \
-                object is bad.
+                The leader also scans the bucket every week. The exit status is 1 if an object is bad.
 
                 Example:
                   holdfast bucket check --all
@@ -128,7 +127,7 @@ struct BucketCommand: AsyncParsableCommand {
                 let checked = "\(all ? "Read" : "Listed") \(Report.count(found.objects, "object"))"
                 Report.print(
                     [
-                        "\(checked), and deleted \(found.deletedObjects) left over from 'delete --now' or interrupted uploads.",
+                        "\(checked).",
                         found.badObjects == 0
                             ? (found.findings?.contains { $0.hasPrefix("WARNING") } == true
                                 ? "No object is bad." : "Nothing is wrong.")

@@ -51,8 +51,8 @@ struct NodeOrphansCommand: ParsableCommand {
             abstract: "Save the writes to a file, and release the node.",
             discussion: """
                 The file has one JSON object a line. It names models, but does not contain their files. At its next \
-                start, the node replaces its data with that of the others. If you need the models, copy its directory \
-                before that.
+                start, the node replaces its data with that of the others. So if there are models, the command lists \
+                them, and asks.
 
                 Example:
                   holdfast cluster orphans export 3 orphans.jsonl
@@ -62,6 +62,8 @@ struct NodeOrphansCommand: ParsableCommand {
         var node: UInt64
         @Argument(help: "The file to make.", transform: TypedPath.argument)
         var file: String
+        @OptionGroup
+        var consent: Consent
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -72,12 +74,19 @@ struct NodeOrphansCommand: ParsableCommand {
         }
 
         func run() async throws {
-            let count = try await global.exportOrphans(of: node, to: file)
-            guard count > 0 else {
+            let (count, models) = try await global.exportOrphans(of: node, to: file)
+            do {
+                guard count > 0 else {
+                    throw HoldfastError(.notFound, "Node \(node) has no writes that the others lack.")
+                }
+                try await consent.require(
+                    losing: models.map { "the files of \($0), which are only in the directory of node \(node)" },
+                    json: global.json)
+            } catch {
                 unlink(file)
-                throw HoldfastError(.notFound, "Node \(node) has no writes that the others lack.")
+                throw error
             }
-            try await global.withStore { store in try await store.settleNodeOrphans(of: node) }
+            try await global.withStore { try await $0.settleNodeOrphans(of: node, allowingLoss: true) }
             if global.json { return StandardOutput.json(Document(file: file, node: node, orphans: count)) }
             StandardOutput.line("Saved \(Report.count(count, "write")) of node \(node) to \(file).")
             StandardOutput.line("Now restart node \(node). It then copies the data of the other nodes.")
@@ -91,7 +100,7 @@ struct NodeOrphansCommand: ParsableCommand {
             abstract: "Discard the writes, and release the node.",
             discussion: """
                 At its next start, the node replaces its data with that of the others. If it never comes back, you \
-                can now remove it.
+                can now remove it. The command first lists what the others lack, and asks.
 
                 Example:
                   holdfast cluster orphans drop 3
@@ -99,11 +108,15 @@ struct NodeOrphansCommand: ParsableCommand {
 
         @Argument(help: "The ID of the node.")
         var node: UInt64
+        @OptionGroup
+        var consent: Consent
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
-            try await global.withStore { store in try await store.settleNodeOrphans(of: node) }
+            try await consent.asking(json: global.json) { allowingLoss in
+                try await global.withStore { try await $0.settleNodeOrphans(of: node, allowingLoss: allowingLoss) }
+            }
             if global.json { return StandardOutput.json(["node": node]) }
             StandardOutput.line("The writes that only node \(node) had are given up. Restart it, or remove it.")
         }

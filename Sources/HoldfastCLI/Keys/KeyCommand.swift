@@ -235,7 +235,8 @@ struct KeyCompact: AsyncParsableCommand {
         commandName: "compact",
         abstract: "Discard old values up to a revision.",
         discussion: """
-            Values that were overwritten or deleted at or below REVISION can no longer be read; current values stay.
+            Values that were overwritten or deleted at or below REVISION can no longer be read; current values stay. \
+            If the archive of a backup still needs some of them, the command says so, and asks.
 
             Example:
               holdfast key compact 1000
@@ -243,11 +244,15 @@ struct KeyCompact: AsyncParsableCommand {
 
     @Argument(help: "The last revision whose history may be discarded.")
     var revision: UInt64
+    @OptionGroup
+    var consent: Consent
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
     func run() async throws {
-        try await global.withStore { store in try await store.compact(through: revision) }
+        try await consent.asking(json: global.json) { allowingLoss in
+            try await global.withStore { try await $0.compact(through: revision, allowingLoss: allowingLoss) }
+        }
         if global.json {
             StandardOutput.json(["compactRevision": revision])
         } else {

@@ -3,23 +3,24 @@ internal import Holdfast
 internal import Primitives
 internal import Synchronization
 
-/// `model delete NAME[@VERSION] [--now] [--force]`.
+/// `model delete NAME@VERSION | NAME --all`.
 struct ModelDelete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete",
         abstract: "Delete a version, or all versions of a model.",
         discussion: """
             The version is hidden at once. Garbage collection frees its bytes after a day, or earlier if a disk fills \
-            up. Until then you can undelete it. Bytes that another version shares stay. A name without a version means \
-            all versions.
+            up. Until then you can undelete it. Bytes that another version shares stay.
 
             Example:
               holdfast model delete all-minilm@1
-              holdfast model delete all-minilm --now
+              holdfast model delete all-minilm --all --now
             """)
 
     @OptionGroup
     var model: ModelArgument
+    @Flag(help: "Delete all versions of the model.")
+    var all = false
     @Flag(help: "Free the bytes at once. This cannot be undone.")
     var now = false
     @Flag(help: "Also delete the aliases that name the version.")
@@ -29,7 +30,9 @@ struct ModelDelete: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
-        let deletion = try await global.withStore { try await $0.deleteModel(reference, now: now, force: force) }
+        let deletion = try await global.withStore {
+            try await $0.deleteModel(reference, all: all, now: now, force: force)
+        }
         if global.json { StandardOutput.json(DeletionDocument(deletion)) } else { deletion.print() }
         guard deletion.leavesFiles else { return }
         StandardError.text(
@@ -174,14 +177,17 @@ extension ModelDeletion {
         StandardOutput.line(
             "Copies remain in backups that have the bytes, saved snapshots, former buckets and pulled directories.")
         if hasBucket {
-            let step = (["holdfast bucket check"] + GlobalOptions.placeWords(in: CommandLine.arguments).map(Shell.word))
+            let step =
+                (["holdfast bucket purge --erased"]
+                    + GlobalOptions.placeWords(in: CommandLine.arguments).map(Shell.word))
             let advice =
                 freedAfterMilliseconds == nil
                 ? " Its owner can erase them now with: \(step.joined(separator: " "))" : ""
             StandardOutput.line("The bucket keeps freed bytes for its grace period." + advice)
         }
         if hasSecondSite, freedAfterMilliseconds == nil {
-            StandardOutput.line("If the second site has a bucket, run 'holdfast bucket check' there to erase its copy.")
+            StandardOutput.line(
+                "If the second site has a bucket, run 'holdfast bucket purge --erased' there to erase its copy.")
         }
         guard freedAfterMilliseconds != nil else { return }
         let target = undoWord.map { "\(name)@\($0)" } ?? name

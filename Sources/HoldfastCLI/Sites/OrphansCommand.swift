@@ -69,7 +69,12 @@ struct OrphansCommand: ParsableCommand {
         }
 
         func run() async throws {
-            let count = try await global.exportOrphans(to: file)
+            let (count, models) = try await global.exportOrphans(to: file)
+            if !models.isEmpty {
+                StandardError.line(
+                    "The file names \(Report.count(models.count, "model version")), but has no weights. To save these, "
+                        + "type: holdfast site orphans replay --if-unchanged --save-skipped DIR")
+            }
             if global.json { return StandardOutput.json(Document(file: file, orphans: count)) }
             StandardOutput.line("Saved \(Report.count(count, "orphan")) to \(file).")
         }
@@ -80,17 +85,26 @@ struct OrphansCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "drop",
             abstract: "Delete orphans permanently.",
-            discussion: "Example:\n  holdfast site orphans drop --through 4711")
+            discussion: """
+                If the primary lacks some of their versions, values or aliases, the command lists these, and asks.
+
+                Example:
+                  holdfast site orphans drop --through 4711
+                """)
 
         @Option(help: ArgumentHelp("The last group to delete: the first column of the list.", valueName: "group"))
         var through: UInt64
+        @OptionGroup
+        var consent: Consent
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
-            let left = try await global.withStore { store in
-                try await store.dropSiteOrphans(through: through)
-                return try await store.siteOrphans(limit: 1).first
+            let left = try await consent.asking(json: global.json) { allowingLoss in
+                try await global.withStore { store in
+                    try await store.dropSiteOrphans(through: through, allowingLoss: allowingLoss)
+                    return try await store.siteOrphans(limit: 1).first
+                }
             }
             if global.json { return StandardOutput.json(["nextGroup": left?.rewind]) }
             StandardOutput.line(
@@ -102,16 +116,18 @@ struct OrphansCommand: ParsableCommand {
 
 extension GlobalOptions {
     /// Writes every orphan of the site, or of one node, to a new file, one JSON object a line. Returns how many there
-    /// are, once the file is on the disk.
-    func exportOrphans(of node: UInt64? = nil, to file: String) async throws -> Int {
+    /// are and the versions that they have published, once the file is on the disk.
+    func exportOrphans(of node: UInt64? = nil, to file: String) async throws -> (count: Int, models: [ModelReference]) {
         let output = try NewFile(file)
-        var (count, models) = (0, 0)
+        var (count, models) = (0, [ModelReference]())
         do {
             try await Progress.showing("orphans export", json: json) { _ in
                 try await forEachOrphan(of: node) { orphan in
                     try output.write(line: JSON.text(OrphanDocument(orphan)))
                     count += 1
-                    for case .published(let model) in orphan.changes where !model.retired { models += 1 }
+                    for case .published(let model) in orphan.changes where !model.retired {
+                        models.append(model.reference)
+                    }
                 }
             }
         } catch {
@@ -119,15 +135,7 @@ extension GlobalOptions {
             throw error
         }
         try output.finish()
-        if models > 0 {
-            let advice =
-                node.map { "copy the directory of node \($0) before its next start." }
-                ?? "type before you drop or erase anything: holdfast site orphans replay --if-unchanged --save-skipped DIR"
-            StandardError.line(
-                "WARNING: The file names \(Report.count(models, "model version")), but has no weights. To keep these, \(advice)"
-            )
-        }
-        return count
+        return (count, models)
     }
 
     /// Calls `body` for every orphan of the site, or of one node, in order.

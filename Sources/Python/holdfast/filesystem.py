@@ -224,6 +224,9 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
             return []
         if f"{path}.tmp" in self._drafts:
             return []
+        if path.rstrip("/").endswith("@"):
+            raise InvalidArgument(f"'{path}' names no version and no folder, so nothing was removed. To remove all "
+                                  f"folders, name '{path.rstrip('/')}/*'.")
         if self._consistency:
             raise InvalidArgument(f"'{path}' cannot be removed with stale=True, which may miss its newest versions.")
         if self.info(path)["type"] == "directory" and not is_recursive:

@@ -77,7 +77,7 @@ def test_a_backup_beside_pushes_compactions_and_elections_is_one_state(world):
         for number in range(4):
             site.publish(f"model@{number + 1}", size=500_000)
             writes.append((site.write(f"key{number % 2}", str(number)), f"key{number % 2}", str(number)))
-            site("key", "compact", writes[-1][0])
+            site("key", "compact", writes[-1][0], "--yes")
             site("cluster", "transfer-leader", site.leader().number % 3 + 1)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         work = pool.submit(disturb)
@@ -179,7 +179,9 @@ def test_a_gap_in_the_archive_is_named_until_a_backup_closes_it(world):
     eventually("the archive failed", lambda: site.condition("backup-failed"))
     lost, time = site.write("key", "lost"), now()
     site.write("key", "lost too")
-    site("key", "compact", site.write("key", "after"))
+    after = site.write("key", "after")
+    site("key", "compact", after, status=2, says="not yet archived")
+    site("key", "compact", after, "--yes")
     eventually("the gap was named", lambda: site.condition("archive-gap"))
     place.liar.hook = None
     eventually("the gap was closed", lambda: not site.condition("archive-gap"))
@@ -211,7 +213,7 @@ def test_a_sweep_leaves_what_a_restore_is_reading(world):
     goes_on.set()
     restore.end()
     world.holds(state, "--local", directory)
-    world("backup", "forget", other["id"], *place.options)
+    world("backup", "forget", other["id"], *place.options, "--yes")
     expect(chunk not in place.names(), "the restore has kept its claim")
 
 

@@ -23,7 +23,7 @@ def test_an_unreadable_hold_ends_only_when_somebody_deletes_it(world):
     seldom("a hold had expired", lambda: len(status(site)["holds"]) < 2)
     same(status(site)["holds"], [{"id": "1" * 16, "isSilent": False}], "the holds are")
     site("bucket", "purge", "--yes", "--hold", "1" * 16, status="failure", says="delete that object")
-    site("bucket", "check", says="m@1 is NOT erased")
+    site.erase(status=1, says="m@1 is NOT erased")
     home.has_not_deleted(names)
     home.liar.change({damaged: None})
     home.loses(names)

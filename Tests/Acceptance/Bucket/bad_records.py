@@ -105,10 +105,10 @@ def test_a_spoiled_record_of_an_orphan_is_written_again(world):
     eventually("a record was spoiled", lambda: spoiled)
     home.liar.hook = None
     eventually("the orphans were dropped", lambda: old(
-        "site", "orphans", "drop", "--through", 10**15, status=None).status == 0)
+        "site", "orphans", "drop", "--through", 10**15, "--yes", status=None).status == 0)
     new("model", "delete", "base@1", "--now")
     await_standby(new, old)
-    old("bucket", "check", says="base@1 is erased")
+    old.erase(says="base@1 is erased")
 
 
 def with_damaged_record(world):

@@ -33,7 +33,7 @@ def restored_after_deletion(world, settings=QUICK, before=(), after=()):
 def test_the_restored_cluster_holds_it_and_reads_it_from_the_bucket(world):
     site, home, names, copy = restored_after_deletion(world)
     attached(copy, home)
-    site("bucket", "check", says="Another cluster holds it")
+    site.erase(status=1, says="Another cluster holds it")
     home.has_not_deleted(names)
     same(copy.pull("m@1"), copy.state.models["m@1"], "the version has")
     copy("cluster", "status", "--wait", "complete")

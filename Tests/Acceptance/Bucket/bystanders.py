@@ -34,12 +34,12 @@ def test_a_check_at_a_standby_that_lacks_a_deletion_warns(world):
     stored(standby)
     pause_link(standby)
     primary.delete("m@1")
-    standby("bucket", "check", says="NOT erased here. This site is behind")
+    standby.erase(status=1, says="NOT erased here. This site is behind")
     standby("site", "resume")
-    eventually("it was erased", lambda: "m@1 is erased" in standby("bucket", "check").text)
+    eventually("it was erased", lambda: "m@1 is erased" in standby.erase(status=None).text)
     same(home.names, [], "the objects are")
     primary.nodes[0].kill()
-    standby("bucket", "check", says="NOT erased here. The primary cannot be asked")
+    standby.erase(status=1, says="NOT erased here. The primary cannot be asked")
 
 
 def test_a_reader_with_everything_on_its_disk_finds_lost_objects(world):
@@ -72,12 +72,12 @@ def test_a_move_keeps_what_another_cluster_holds(world):
     site, home, *_ = owner_of(world, "m@1", "n@1", settings=QUICK)
     reader = holding(attached(restored(world, names_only(site), site.state, settings=QUICK), home), home)
     site.delete("m@1")
-    site("bucket", "check", says="m@1 is NOT erased")
+    site.erase(status=1, says="m@1 is NOT erased")
     with home.liar.lock:
         home.liar.change({name.replace("home/", "new/", 1): data
                           for name, data in home.liar.objects.items() if "holds/" not in name})
     site("bucket", "set", home.liar.url("new"), "--key", home.key, says="Another cluster may still use the old place")
-    site("bucket", "check", "--all", says="m@1 is NOT erased")
+    site.erase(status=1, says="m@1 is NOT erased")
     reader("bucket", "set", home.liar.url("new"))
     reader.holds(reader.state)
 
@@ -95,7 +95,7 @@ def test_a_move_replaces_a_stale_copy_of_a_hold(world):
     holding(reader, home)
     moved = site("bucket", "set", home.liar.url("new")).text
     site.delete("m@1")
-    said = site("bucket", "check", "--all").text
+    said = site.erase(status=1).text
     followed = reader("bucket", "set", home.liar.url("new"), status=None).text
     expect("m@1 is NOT erased" in said and "Another cluster" in moved, (moved, said, followed))
 
@@ -112,7 +112,7 @@ def test_a_move_by_an_heir_keeps_what_another_cluster_holds(world):
     moved = heir("bucket", "set", home.liar.url("new")).text
     moved += heir("bucket", "take-over").text
     heir.delete("m@1")
-    said = heir("bucket", "check", "--all").text
+    said = heir.erase(status=1).text
     followed = reader("bucket", "set", home.liar.url("new"), status=None).text
     expect("m@1 is NOT erased" in said, (moved, said, followed))
 
@@ -143,4 +143,4 @@ def moves_without_its_key(site, home):
     expect("Do NOT empty the old place" in " ".join(moved.split()), moved)
     site("bucket", "take-over")
     site("model", "delete", "m@1", "--now")
-    site("bucket", "check", "--all", says="m@1 is NOT erased")
+    site.erase(status=1, says="m@1 is NOT erased")

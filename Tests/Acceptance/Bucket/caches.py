@@ -158,7 +158,7 @@ def test_freed_versions_leave_the_bucket_and_strays_only_with_a_purge(world):
     eventually("the objects were deleted", lambda: len(home.names) == status(site)["objects"] < before)
     stray, foreign = f"home/chunks/{'0' * 48}.{1:016x}.{1:016x}", "home/chunks/notes.txt"
     home.liar.change({stray: b"an upload that was never confirmed", foreign: b"mine"})
-    same(site.json("bucket", "check")["deletedObjects"], 0, "the number of deleted objects is")
+    same(site.json("bucket", "purge", "--erased", "--yes")["objects"], 0, "the number of deleted objects is")
     home.outlast_grace(site)
     home.has_not_deleted([stray])
     site("bucket", "purge", "--yes")

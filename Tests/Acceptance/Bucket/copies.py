@@ -76,7 +76,7 @@ def test_a_restored_cluster_needs_no_bucket_and_takes_it_over_only_when_told(wor
     expect(not [each for each in home.changes(since) if "chunks/" in each.name], "a drill has changed the bucket")
     saved = site.state
     site.delete("mistake@1")
-    site("bucket", "check")
+    site.erase()
     eventually("the objects were deleted", lambda: len(home.names) < count)
     copy = with_small_cache(Site.restore(world, place))
     copy.written = saved
@@ -113,7 +113,7 @@ def test_what_was_stored_after_the_backup_is_found_in_the_bucket(world):
     site.back_up("--exclude", "*")
     saved = site.state
     site.delete("twice@1")
-    site("bucket", "check")
+    site.erase()
     eventually("the objects were deleted", lambda: not home.names)
     site.publish("again@1", content=files)
     # This ends the wait of new versions.
@@ -189,7 +189,7 @@ def test_an_old_image_of_the_disk_deletes_nothing_of_the_original(world):
     saved = site.state
     site.publish("later@1")
     stored(site)
-    site("bucket", "check")
+    site.erase()
     copy = start(world, image, site)
     copy.written = saved
     leaves_the_bucket_alone(copy, home, site)

@@ -24,13 +24,28 @@ def test_a_purge_that_leaves_a_version_whole_leaves_its_record(world):
     names_only(heir, "second")
     heir.delete("m@1")
     [hold] = seldom("the hold was silent", lambda: [each for each in status(heir)["holds"] if each["isSilent"]])
-    said = heir("bucket", "purge", "--hold", hold["id"], "--yes", says="m@1 stays").text
+    said = heir("bucket", "purge", "--hold", hold["id"], "--yes", status=1, says="m@1 stays").text
     expect("breaks" not in said, said)
     same(sum("versions/" in name for name in home.liar.objects), 2, "the number of records is")
 
 
+def test_a_check_leaves_the_last_copy_of_a_version_that_was_deleted_by_mistake(world):
+    """The backups leave models out. A purge names the version and the backup, and needs a yes."""
+    site, home, names = owner_of(world, "m@1", settings=QUICK)
+    [backup] = world.listed(names_only(site))
+    site.delete("m@1")
+    for words in ([], ["--all"]):
+        site("bucket", "check", *words, says="holdfast bucket purge --erased")
+    said = site("bucket", "purge", "--erased", status=2, says="--yes").text
+    expect("m@1" in said and backup in said, said)
+    home.has_not_deleted(names)
+    site.erase(says="m@1 is erased")
+    same(home.names, [], "the objects are")
+    site("bucket", "purge", "--erased")
+
+
 def test_an_unfinished_push_of_the_same_files_stops_an_erasure(world):
-    """The check says so, and erases the version after the abort."""
+    """The purge says so, and erases the version after the abort."""
     site, home = owner_of(world, settings=QUICK)
     files, directory = {f"{number}.bin": world.random.randbytes(300_000) for number in range(6)}, world.path("model")
     directory.mkdir()
@@ -42,9 +57,9 @@ def test_an_unfinished_push_of_the_same_files_stops_an_erasure(world):
     push.process.kill()
     home.store(site, "m@1", content=files)
     site.delete("m@1")
-    site("bucket", "check", says="m@1 is NOT erased")
+    site.erase(status=1, says="m@1 is NOT erased")
     site("model", "uploads", "abort", upload["upload"])
-    site("bucket", "check", says="m@1 is erased")
+    site.erase(says="m@1 is erased")
     same(home.names, [], "the objects are")
 
 
@@ -70,8 +85,8 @@ def test_an_erasure_of_a_model_names_the_versions_that_it_leaves(world):
     """One was freed before."""
     site, home, *_ = owner_of(world, "m@1", "m@2", settings=QUICK)
     let_expire(site, home, "m@1")
-    site("model", "delete", "m", "--now", "--force")
-    site("bucket", "check", says="WARNING: NOT erased: m@1.")
+    site("model", "delete", "m", "--all", "--now", "--force")
+    site.erase(says="WARNING: NOT erased: m@1.")
     site("bucket", "purge", "--yes")
     same(home.names, [], "the objects are")
 
@@ -89,9 +104,9 @@ def test_no_version_is_erased_while_its_puts_are_under_way(world):
     site.publish("m@1", files=50)
     eventually("a put had stalled", is_stalled.is_set)
     site.delete("m@1")
-    site("bucket", "check", says="NOT erased")
+    site.erase(status=1, says="NOT erased")
     may_end.set()
-    seldom("a check had erased it", lambda: "NOT erased" not in site("bucket", "check").text)
+    seldom("a purge had erased it", lambda: "NOT erased" not in site.erase(status=None).text)
     same(home.names, [], "the objects are")
 
 
@@ -108,13 +123,13 @@ def test_an_erasure_waits_for_a_record_that_is_on_its_way(world):
     site.publish("m@1")
     eventually("the first record was on its way", is_stalled.is_set)
     site.delete("m@1")
-    check = site.begin("bucket", "check")
-    # A check that did not wait would end before these commands.
+    purge = site.begin("bucket", "purge", "--erased", "--yes")
+    # A purge that did not wait would end before these commands.
     for _ in range(20):
         status(site)
-    same(check.process.poll(), None, "the status of the check is")
+    same(purge.process.poll(), None, "the status of the purge is")
     may_end.set()
-    check.end(says="m@1 is erased")
+    purge.end(says="m@1 is erased")
     same([name for name in list(home.liar.objects) if "versions/" in name or "chunks/" in name], [], "the objects are")
 
 
@@ -138,7 +153,7 @@ def test_a_former_leader_does_not_repeat_the_put_of_a_record(world):
         each.method == "PUT" and "holds/" in each.name for each in home.liar.requests[since:]))
     site("bucket", "status")
     may_end.set()
-    site("bucket", "check", "--timeout", 100, says="m@1 is erased")
+    site.erase("--timeout", 100, says="m@1 is erased")
     same(len(puts), count, "the number of puts is")
 
 
@@ -149,9 +164,9 @@ def test_no_version_is_erased_while_its_record_stays(world):
     faults = {"PUT": "full", "DELETE": "lose"}
     home.liar.hook = lambda request: faults.get(request.method) if "versions/" in request.name else None
     site.delete("m@1")
-    site("bucket", "check", says="m@1 is NOT erased wholly")
+    site.erase(status=1, says="m@1 is NOT erased wholly")
     del faults["DELETE"]
-    said = site("bucket", "check", says="m@1 is erased").text
+    said = site.erase(says="m@1 is erased").text
     expect("NOT erased" not in said, said)
     same([name for name in list(home.liar.objects) if "versions/" in name], [], "the records are")
 
@@ -166,11 +181,11 @@ def test_no_version_is_erased_while_another_cluster_holds_everything(world):
                           if "holds/" not in name}
     site("bucket", "set", home.liar.url("new"), "--key", home.key)
     site("model", "delete", "m@1", "--now", "--force")
-    site("bucket", "check", says="m@1 is NOT erased. Another cluster holds it")
-    site("bucket", "purge", "m@1", "--yes", status=None, says="Another cluster holds it")
+    site.erase(status=1, says="m@1 is NOT erased. Another cluster holds it")
+    site("bucket", "purge", "m@1", "--yes", status=1, says="Another cluster holds it")
 
 
-def test_a_check_does_not_erase_what_is_deleted_during_it(world):
+def test_a_purge_does_not_erase_what_is_deleted_during_it(world):
     """It has listed the objects before."""
     site, home, *_ = owner_of(world, "m@1", "late@1", settings=QUICK)
     is_stalled, may_end = threading.Event(), threading.Event()
@@ -181,18 +196,18 @@ def test_a_check_does_not_erase_what_is_deleted_during_it(world):
             may_end.wait(50)
     home.liar.hook = hook
     site.delete("m@1")
-    check = site.begin("bucket", "check")
-    eventually("the check was deleting", is_stalled.is_set)
+    purge = site.begin("bucket", "purge", "--erased", "--yes")
+    eventually("the purge was deleting", is_stalled.is_set)
     site.delete("late@1")
     eventually("no record said listed", lambda: not any(name.endswith(".listed") for name in list(home.liar.objects)))
     may_end.set()
-    check.end(says="late@1 is NOT erased")
-    site("bucket", "check", says="late@1 is erased")
+    purge.end(1, says="late@1 is NOT erased")
+    site.erase(says="late@1 is erased")
     same(home.names, [], "the objects are")
 
 
 def test_an_erasure_says_which_chunks_stay_although_the_record_changes(world):
-    """The bucket is full until the check has made room. Then the leader writes the record of the deletion."""
+    """The bucket is full until the purge has made room. Then the leader writes the record of the deletion."""
     site, home, _ = owner_of(world, "kept@1", settings=QUICK)
     home.store(site, "m@1", content=site.state.models["kept@1"] | {"own": world.random.randbytes(20_000)})
     eventually("both had a record", lambda: sum("versions/" in name for name in list(home.liar.objects)) == 2)
@@ -208,7 +223,7 @@ def test_an_erasure_says_which_chunks_stay_although_the_record_changes(world):
                 name.endswith(".listed") for name in list(home.liar.objects)) == 1)
     home.liar.hook = hook
     site.delete("m@1")
-    site("bucket", "check", says="m@1 is erased, except for the chunks that other versions have too")
+    site.erase(says="m@1 is erased, except for the chunks that other versions have too")
 
 
 def test_a_purge_names_both_twins_that_lose_an_object(world):
@@ -221,7 +236,7 @@ def test_a_purge_names_both_twins_that_lose_an_object(world):
     for version in ("base@1", "a@1", "b@1"):
         site("model", "delete", version, "--now", "--force")
     seldom("something could go", lambda: "would go" in site("bucket", "purge", "--dry-run").text)
-    said = site("bucket", "purge", "--yes", says="shared objects deleted").text
+    said = site("bucket", "purge", "--yes", status=1, says="shared objects deleted").text
     expect("a@1 stays" not in said and "b@1 stays" not in said, said)
 
 
@@ -299,7 +314,7 @@ def test_a_backup_after_the_deletion_extends_the_grace_period_if_it_lists_the_ve
     heir("bucket", "purge", "--yes", says=backup)
 
 
-def test_a_late_check_erases_the_objects_of_a_former_owner(world):
+def test_a_late_purge_erases_the_objects_of_a_former_owner(world):
     """After a full restore, each chunk has two objects. Only the new ones go when the grace period is over."""
     former, home, old = owner_of(world, "secret@1")
     place = new_repository(former, "main")
@@ -313,7 +328,7 @@ def test_a_late_check_erases_the_objects_of_a_former_owner(world):
     home.loses(new)
     home.outlast_grace(heir)
     home.has_not_deleted(old)
-    heir("bucket", "check", says="secret@1 is erased")
+    heir.erase(says="secret@1 is erased")
     same(set(home.names) & old, set(), "the objects are")
 
 
@@ -348,7 +363,7 @@ def test_orphans_keep_their_backups_whole_and_are_not_erased_silently(world):
     old("site", "orphans", "replay", "--if-unchanged", status=None)
     await_standby(new, old)
     stored(old)
-    old("site", "orphans", "drop", "--through", 10**15)
+    old("site", "orphans", "drop", "--through", 10**15, "--yes")
     new("model", "delete", "replayed@1", "--now")
     await_standby(new, old)
     seldom("a purge named the backup", lambda: given_up in old("bucket", "purge", "--dry-run").text)
@@ -373,18 +388,18 @@ def test_an_erasure_says_which_bytes_stay(world):
     home.liar.keeps_versions = True
     home.store(site, "m@1", content=site.state.models["kept@1"] | {"own.bin": world.random.randbytes(20_000)})
     site.delete("m@1")
-    said = site("bucket", "check", says="m@1 is erased, except for the chunks that other versions have too").text
+    said = site.erase(says="m@1 is erased, except for the chunks that other versions have too").text
     expect("WARNING: The bucket keeps old versions" in said, said)
     site("bucket", "check", says="keeps old versions")
     home.liar.keeps_versions = False  # Suspended: the old versions stay.
-    for words in (["check"], ["purge", "--yes"]):
-        home.store(site, f"{words[0]}@1")
-        site.delete(f"{words[0]}@1")
+    for number, words in enumerate((["purge", "--erased", "--yes"], ["purge", "--yes"])):
+        home.store(site, f"later@{number}")
+        site.delete(f"later@{number}")
         site("bucket", *words, says="keeps old versions")
 
 
 def test_two_writers_of_one_record_lose_none_of_its_chunks(world):
-    """The check has listed the old record. Meanwhile the leader replaces that, and forgets the version's chunks."""
+    """The purge has listed the old record. Meanwhile the leader replaces that, and forgets the version's chunks."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     writers, has_listed, is_stalled, may_end = [], threading.Event(), threading.Event(), threading.Event()
 
@@ -400,42 +415,42 @@ def test_two_writers_of_one_record_lose_none_of_its_chunks(world):
     home.liar.hook = hook
     site.delete("m@1")
     eventually("the tasks that record and that forget were both writing", lambda: len(writers) == 2)
-    check = site.begin("bucket", "check")
+    purge = site.begin("bucket", "purge", "--erased", "--yes")
     eventually("the objects were marked", lambda: status(site)["markedObjects"] == len(names))
     # After this lost deletion, only the record tells which objects are the version's.
     home.liar.hook = lambda request: "lose" if request.method == "DELETE" and "chunks/" in request.name else None
     may_end.set()
-    check.end("failure")
+    purge.end("failure")
     home.liar.hook = None
-    site("bucket", "check", says="m@1 is erased")
+    site.erase(says="m@1 is erased")
     same(home.names, [], "the objects are")
 
 
 def test_a_lost_deletion_erases_nothing(world):
-    """The server confirms it. The next check tries again."""
+    """The server confirms it. The next purge tries again."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     site.delete("m@1")
     home.liar.hook = lambda request: "lose" if request.method == "DELETE" and "chunks/" in request.name else None
-    site("bucket", "check", status="failure", says="still lists")
+    site.erase(status="failure", says="still lists")
     home.liar.hook = None
-    site("bucket", "check", says="m@1 is erased")
+    site.erase(says="m@1 is erased")
     same(names & set(home.names), set(), "the objects that are left are")
 
 
-def test_a_repeated_check_warns_of_old_versions_of_objects(world):
-    """The first check has deleted the objects, and has failed before it could warn."""
+def test_a_check_warns_of_old_versions_of_objects(world):
+    """The purge has deleted the objects, and has failed before it could warn."""
     site, home = owner_of(world, settings=QUICK)
     home.liar.keeps_versions = True
     home.store(site, "m@1")
     site.delete("m@1")
     home.liar.hook = lambda each: "denied" if each.method == "DELETE" and not home.names else None
-    site("bucket", "check", status="failure")
+    site.erase(status="failure")
     home.liar.hook = None
     site("bucket", "check", says="keeps old versions")
 
 
-def test_a_purge_or_a_check_that_breaks_no_backup_ends_no_extension(world):
-    """The version was renamed, so neither can delete any of its objects. Later, the new name goes too."""
+def test_a_purge_that_breaks_no_backup_ends_no_extension(world):
+    """The version was renamed, so no kind of purge can delete any of its objects. Later, the new name goes too."""
     site, home, names = owner_of(world, "old@1", settings=EXTENSIBLE)
     new_repository(site, "main")
     site("backup", "schedule", "set", "--keep-moments", 0)
@@ -444,7 +459,7 @@ def test_a_purge_or_a_check_that_breaks_no_backup_ends_no_extension(world):
     stored(site)
     site.delete("old@1")
     site("bucket", "purge", "--yes", says="old@1 stays")
-    site("bucket", "check", says="old@1 is NOT erased")
+    site.erase(status=1, says="old@1 is NOT erased")
     site("model", "delete", "new@1", "--now")
     home.outlast_grace(site)
     home.outlast_grace(site)
@@ -466,9 +481,9 @@ def test_a_seeded_standby_warns_of_an_erasure_that_it_may_have_missed(world):
     primary("key", "compact", primary.write("key"))
     standby("site", "resume")
     await_standby(primary, standby)
-    said = standby("bucket", "check").text
+    said = standby.erase().text
     if "WARNING: The other site may have erased m@1" in said:
         standby("bucket", "purge", "--yes")
     else:
-        expect("m@1 is erased." in said, f"the check is silent about the erasure: {said}")
+        expect("m@1 is erased." in said, f"the purge is silent about the erasure: {said}")
     same(home.names, [], "the bucket has")

@@ -141,8 +141,8 @@ def test_a_marked_object_that_is_needed_again_gets_a_new_name(world):
     reads_all_from_the_bucket(site)
 
 
-def test_a_check_erases_what_was_deleted_with_now_unless_it_is_held(world):
-    """The deletion names that step, the status shows what waits, and the check says what it has spared."""
+def test_a_purge_erases_what_was_deleted_with_now_unless_it_is_held(world):
+    """The deletion names that step, the status shows what waits, and the purge says what it has spared."""
     site, home, held = owner_of(world, "held@1", settings=QUICK)
     reader = fresh(world)
     reader("bucket", "import", home.url, "--key", home.key)
@@ -150,16 +150,16 @@ def test_a_check_erases_what_was_deleted_with_now_unless_it_is_held(world):
     holding(holding(reader, home), home)
     names, undone = home.store(site, "m@1"), home.store(site, "undone@1")
     site("model", "delete", "undone@1")
-    site("model", "delete", "m@1", "--now", says="holdfast bucket check")
+    site("model", "delete", "m@1", "--now", says="holdfast bucket purge --erased")
     same(marked(site, len(names))["markedBytes"], sum(len(home.liar.objects[name]) for name in names), "the bytes are")
     site.delete("held@1")
-    found = site.json("bucket", "check")
-    same((found["deletedObjects"], found["heldObjects"]), (len(names), len(held)), "the deleted and held objects are")
+    found = site.json("bucket", "purge", "--erased", "--yes", status=1)
+    same((found["objects"], found["heldObjects"]), (len(names), len(held)), "the deleted and held objects are")
     same(set(home.names), held | undone, "the objects are")
-    site("bucket", "check", says="hold")
+    site.erase(status=1, says="hold")
     reads_all_from_the_bucket(reader)
     reader.delete("held@1")
-    seldom("the check erased the rest", lambda: site("bucket", "check") and set(home.names) == undone)
+    seldom("the purge erased the rest", lambda: site.erase(status=None) and set(home.names) == undone)
 
 
 def test_a_purge_lists_models_and_backups_and_asks(world):
@@ -192,7 +192,7 @@ def test_a_purge_spares_what_is_held_or_undeleted_unless_it_is_named(world):
     heir("bucket", "take-over")
     heir.delete("held@1")
     stored(heir)
-    heir("bucket", "purge", "--yes")
+    heir("bucket", "purge", "--yes", status=1)
     home.has_not_deleted(kept | held | named | other)
     [hold] = seldom("the hold was silent", lambda: [each for each in status(heir)["holds"] if each["isSilent"]])
     heir("bucket", "purge", "--hold", hold["id"], "--yes")

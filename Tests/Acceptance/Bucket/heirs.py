@@ -38,7 +38,7 @@ def test_a_restored_deletion_does_not_undo_a_later_import(world):
     third, home, names = after_an_import(world)
     third("bucket", "take-over")
     seldom("the holds had ended", lambda: not status(third)["holds"])
-    third("bucket", "check", says="m@1 is NOT erased")
+    third.erase(status=1, says="m@1 is NOT erased")
     home.has_not_deleted(names)
     third("bucket", "purge", "m@1", "--yes")
     home.loses(names)
@@ -84,7 +84,7 @@ def test_a_check_names_an_erased_version_that_a_former_owner_stored_in_part(worl
     heir.delete("secret@1")
     heir("bucket", "take-over")
     eventually("the hold had ended", lambda: not status(heir)["holds"])
-    said = heir("bucket", "check").text
+    said = heir.erase(status=None).text
     expect(not home.names or "NOT erased" in said, (len(home.names), said))
 
 
@@ -99,7 +99,7 @@ def test_a_check_names_an_erased_version_whose_marks_a_recovery_has_dropped(worl
     home.liar.hook = None
     wake(recovered(site))("bucket", "take-over")
     seldom("the hold had ended", lambda: not status(site)["holds"])
-    said = site("bucket", "check").text
+    said = site.erase(status=None).text
     expect(not home.names or "NOT erased" in said, (len(home.names), said))
 
 
@@ -157,7 +157,7 @@ def test_a_restored_erasure_does_not_undo_a_later_owners_plain_deletion(world):
     third = attached(restored(world, place, first.state), home)
     third("bucket", "take-over")
     seldom("the holds had ended", lambda: not status(third)["holds"])
-    third("bucket", "check")
+    third.erase(status=None)
     home.has_not_deleted(names)
 
 
@@ -198,10 +198,10 @@ def restored_twice(world, first, home, *words):
 def test_a_restored_erasure_does_not_undo_a_later_full_restore(world):
     """The first owner has erased the version and its record."""
     first, home, _ = owner_of(world, "m@1")
-    third = restored_twice(world, first, home, "bucket", "check")
+    third = restored_twice(world, first, home, "bucket", "purge", "--erased", "--yes")
     names = home.names
     seldom("the holds had ended", lambda: not status(third)["holds"])
-    third("bucket", "check", says="m@1 is NOT erased")
+    third.erase(status=1, says="m@1 is NOT erased")
     home.has_not_deleted(names)
 
 
@@ -222,9 +222,9 @@ def test_a_purge_of_a_name_spares_a_former_owners_version_with_that_name(world):
     site("bucket", "take-over")
     home.store(site, "m@1")
     eventually("the other hold had ended", lambda: sum("holds/" in name for name in list(home.liar.objects)) == 1)
-    site("bucket", "purge", "m@1", "--yes", says="add --content")
+    site("bucket", "purge", "m@1", "--yes", status=1, says="add --content")
     site.delete("m@1")
-    site("bucket", "purge", "m@1", "--yes", says="add --content")
+    site("bucket", "purge", "m@1", "--yes", status=1, says="add --content")
     site("bucket", "purge", "m@1", "--content", "0" * 16, "--yes", status=3, says="No such version")
     home.has_not_deleted(objects)
 

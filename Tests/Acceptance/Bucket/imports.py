@@ -76,7 +76,7 @@ def test_an_import_without_a_hold_names_what_the_owner_has_erased_meanwhile(worl
     running = reader.begin("bucket", "import", home.url, "--key", home.key, "--json")
     eventually("the import had reached z@1", stalled.is_set)
     site.delete("a@1")
-    site("bucket", "check", says="a@1 is erased")
+    site.erase(says="a@1 is erased")
     may_hold.set()
     holding(reader, home)
     may_end.set()
@@ -96,7 +96,7 @@ def test_a_late_put_of_an_older_hold_leaves_an_import_protected(world):
     reader.kill_all()
     home.liar.change(late)
     site.delete("m@1")
-    site("bucket", "check", says="Another cluster holds it")
+    site.erase(status=1, says="Another cluster holds it")
     home.has_not_deleted(names)
 
 

@@ -194,6 +194,7 @@ class Story:
     def check(self, life):
         begin = time.monotonic()
         life.site("bucket", "check", status=None)
+        life.site.erase(status=None)
         life.checks.append((begin, time.monotonic()))
 
     # --- versions

@@ -72,5 +72,5 @@ def test_a_move_warns_of_a_version_that_was_erased_after_the_first_copy(world):
     site, home, *_ = owner_of(world, "m@1", "erased@1", settings=QUICK)
     copy_of(home)
     site.delete("erased@1")
-    site("bucket", "check", says="erased@1 is erased")
+    site.erase(says="erased@1 is erased")
     site("bucket", "set", copy_of(home), says="versions that the old one lacks")

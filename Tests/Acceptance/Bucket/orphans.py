@@ -60,10 +60,10 @@ def test_an_import_skips_a_dropped_orphan(world):
     home.store(old, "undone@1")
     home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
     fail_over(old, new)
-    old("site", "orphans", "drop", "--through", 10**15, status="failure", says="denies access")
+    old("site", "orphans", "drop", "--through", 10**15, "--yes", status="failure", says="denies access")
     home.liar.change(dict.fromkeys(records(home) - before, b"damaged"))
     home.liar.hook = None
-    old("site", "orphans", "drop", "--through", 10**15)
+    old("site", "orphans", "drop", "--through", 10**15, "--yes")
     old.nodes[0].kill()
     other = fresh(world)
     other("bucket", "import", home.url, "--key", home.key)
@@ -137,7 +137,7 @@ def test_a_running_site_holds_a_version_whose_undelete_is_an_orphan(world):
     other = fresh(world)
     other("bucket", "set", home.url, "--key", home.key)
     other("bucket", "take-over")
-    other("bucket", "purge", "--yes", says="Another cluster holds")
+    other("bucket", "purge", "--yes", status=1, says="Another cluster holds")
     home.has_not_deleted(objects)
 
 
@@ -147,7 +147,7 @@ def test_an_undropped_orphan_keeps_its_record_and_leaves_that_of_an_import(world
     home.store(old, "undone@1")
     fail_over(old, new)
     await_orphaned(home)
-    old("bucket", "purge", "undone@1", "--yes", says="drop it")
+    old("bucket", "purge", "undone@1", "--yes", status=1, says="drop it")
     other = fresh(world)
     other("bucket", "import", home.url, "undone@1", "--key", home.key)
     other("bucket", "take-over")
@@ -194,13 +194,13 @@ def test_dropping_an_older_orphan_keeps_the_bytes_of_a_newer_one(world):
     new.nodes[0].kill()
     old("model", "undelete", "base@1")
     fail_over(old, new)
-    old("site", "orphans", "drop", "--through", first)
+    old("site", "orphans", "drop", "--through", first, "--yes")
     new("model", "delete", "base@1", "--now")
     await_standby(new, old)
-    old("bucket", "check", says="base@1 is NOT erased")
+    old.erase(status=1, says="base@1 is NOT erased")
     home.has_not_deleted(objects)
-    old("site", "orphans", "drop", "--through", 10**15)
-    seldom("a check erased it", lambda: old("bucket", "check") and not home.names)
+    old("site", "orphans", "drop", "--through", 10**15, "--yes")
+    seldom("a purge erased it", lambda: old.erase(status=None) and not home.names)
 
 
 def test_a_check_writes_the_lost_record_of_an_orphan_again(world):
@@ -229,7 +229,8 @@ def test_a_purge_does_not_choose_between_two_versions_with_one_name(world):
     namesake = set(home.names) - before
     old.nodes[0].kill()
     other = take_over_alone(attached(restored(world, place, state), home), home)
-    content = re.search(r"which is an orphan, add --content (\w+)", other("bucket", "purge", "m@2", "--yes").text)[1]
+    said = other("bucket", "purge", "m@2", "--yes", status=1).text
+    content = re.search(r"which is an orphan, add --content (\w+)", said)[1]
     home.has_not_deleted(orphan | namesake)
     for status in (0, 3):
         other("bucket", "purge", "m@2", "--content", content, "--yes", status=status)

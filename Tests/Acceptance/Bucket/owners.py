@@ -20,7 +20,7 @@ def takes_over(site, home):
     """Afterwards, the new owner has deleted all that it ever would by itself."""
     site("bucket", "take-over", "--key", home.key, says="owns")
     stored(site)
-    site("bucket", "check")
+    site.erase(status=None)
     home.outlast_grace(site)
 
 
@@ -55,7 +55,7 @@ def test_a_take_over_at_a_practice_restore_asks_and_deletes_nothing(world):
     condition(site, "bucket-read-only")
     for each in (site, copy):
         condition(each, "bucket-shared")
-    copy("bucket", "check")
+    copy.erase(status=None)
     home.outlast_grace(copy)
     home.has_not_deleted(names)
     reads_all_from_the_bucket(site)
@@ -83,7 +83,7 @@ def test_a_clone_erases_nothing_that_its_original_lists(world):
     clone = cloned(site)
     holding(site, home)
     wake(clone).delete("m@1")
-    clone("bucket", "check")
+    clone.erase(status=None)
     for each in (site, clone):
         condition(each, "bucket-shared")
     takes_over(clone, home)
@@ -106,7 +106,7 @@ def test_a_copy_with_a_new_member_erases_nothing_that_its_original_lists(world):
     holding(site, home)
     holding(copy, home).delete("m@1")
     no_condition(copy, "bucket-unavailable")
-    copy("bucket", "check")
+    copy.erase(status=None)
     takes_over(copy, home)
     home.has_not_deleted(names)
     reads_all_from_the_bucket(site)

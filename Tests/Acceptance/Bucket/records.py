@@ -27,6 +27,7 @@ def test_an_import_holds_its_versions_before_it_ends(world):
     site.delete("m@1")
     eventually("the objects were marked", lambda: status(site)["markedObjects"] == len(names))
     reader("bucket", "import", home.url, "m@1", "--key", home.key)
+    site.erase(status=1, says="NOT erased")
     said = site("bucket", "check", says="NOT erased").text
     expect("Nothing is wrong" not in said, said)
     reads_all_from_the_bucket(reader)
@@ -44,11 +45,11 @@ def test_an_import_refuses_a_version_whose_deletion_is_on_its_way(world):
     reader = fresh(world)
     home.liar.hook = stall
     site.delete("m@1")
-    check = site.begin("bucket", "check")
+    purge = site.begin("bucket", "purge", "--erased", "--yes")
     eventually("the deletion had begun", has_begun.is_set)
     reader("bucket", "import", home.url, "m@1", "--key", home.key, status="failure", says="has begun to delete")
     may_end.set()
-    check.end()
+    purge.end()
     home.loses(names)
     same(list(reader.versions()), [], "the reader lists")
 
@@ -70,7 +71,7 @@ def test_a_full_bucket_can_be_emptied(world):
     """It refuses every put, even that of a record."""
     site, home, kept = owner_of(world, "kept@1", settings=QUICK)
     ways = [(version, home.store(site, version), words)
-            for version, words in (("a@1", ["check"]), ("b@1", ["purge", "--yes"]))]
+            for version, words in (("a@1", ["purge", "--erased", "--yes"]), ("b@1", ["purge", "--yes"]))]
     home.liar.hook = lambda request: "full" if request.method == "PUT" else None
     for version, names, words in ways:
         site.delete(version)
@@ -131,7 +132,7 @@ def test_a_version_that_is_freed_during_its_first_puts_is_erased(world):
     site.delete("m@1")
     is_freed.set()
     eventually("the objects were marked", lambda: status(site)["markedObjects"] == len(home.names))
-    site("bucket", "check")
+    site.erase()
     same(home.names, [], "the objects are")
 
 

@@ -101,7 +101,7 @@ def test_an_orphaned_undelete_keeps_its_chunks_until_it_is_dropped(world):
         new("model", "delete", version, "--now")
     eventually("the old site had swept", lambda: cached(old.nodes[0]) < 1_000_000)
     same(rescued(old), [content], "the saved files are")
-    old("site", "orphans", "drop", "--through", 10**15)
+    old("site", "orphans", "drop", "--through", 10**15, "--yes")
     eventually("the chunks were gone", lambda: cached(old.nodes[0]) == 0)
 
 

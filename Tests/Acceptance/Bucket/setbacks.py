@@ -86,7 +86,7 @@ def add_member(site):
 
 def erases_nothing(site, copy):
     copy.delete("m@1")
-    copy("bucket", "check", says="m@1 is NOT erased")
+    copy.erase(status=1, says="m@1 is NOT erased")
     reads_all_from_the_bucket(wake(site))
 
 
@@ -120,5 +120,5 @@ def test_a_copy_of_three_voters_beside_a_silent_bucket_leaves_the_hold_of_its_or
     is_back.set()
     holding(site, home)("bucket", "take-over")
     site.delete("m@1")
-    site("bucket", "check", says="m@1 is NOT erased")
+    site.erase(status=1, says="m@1 is NOT erased")
     home.has_not_deleted(names)

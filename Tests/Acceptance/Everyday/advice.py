@@ -69,4 +69,4 @@ def test_an_administrator_cannot_take_all_uploads(world):
     file.write_bytes(b"weights")
     site("model", "push", "team-a/m", file, status=1, says="holdfast model uploads list")
     site("model", "push", "team-a/m", file, HOLDFAST_TOKEN=token)
-    site("model", "delete", "team-a/m", "--force", HOLDFAST_TOKEN=token, status=77)
+    site("model", "delete", "team-a/m", "--all", "--force", HOLDFAST_TOKEN=token, status=77)

@@ -189,7 +189,7 @@ def test_a_part_keeps_the_chunks_of_a_version_that_is_deleted(world):
     site.publish("team/base@2", files=1)
     push(site, 0, files=files, says="0 B new", **writer)
     before = len(chunks_of(site.nodes[0]))
-    site("model", "delete", "team/base", "--now")
+    site("model", "delete", "team/base", "--all", "--now")
     eventually("garbage collection had run", lambda: len(chunks_of(site.nodes[0])) < before)
     commit(site, 1, HOLDFAST_TOKEN=new_token(site, "stranger", "publisher", "--models", "other/*"),
            status="failure", says="lacks the permission")
@@ -443,7 +443,7 @@ def test_keeping_few_versions_is_no_mass_deletion_and_spares_the_target_of_a_rol
     for version in range(20):
         site("model", "copy", "m", f"other@{version}")
     thief = {"HOLDFAST_TOKEN": new_token(site, "thief", "publisher")}
-    site("model", "delete", "other", **thief)
+    site("model", "delete", "other", "--all", **thief)
     same(suspects(site, "mass-deletion"), ["thief"], "the alarm names")
 
 

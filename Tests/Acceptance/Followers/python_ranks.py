@@ -322,6 +322,7 @@ def looks():
         (FileNotFoundError, lambda: system.rm("team/run@/[b]", recursive=True)),
         (holdfast.InvalidArgument, lambda: system.rm("team/run@/b/n")),
         (holdfast.InvalidArgument, lambda: system.rm("team", recursive=True)),
+        (holdfast.InvalidArgument, lambda: system.rm("team/run@/", recursive=True)),
         (holdfast.InvalidArgument, lambda: fsspec.filesystem("holdfast", stale=True).rm("team/run@/a", recursive=True)),
         (holdfast.Conflict, lambda: system.rm("team/m@1", recursive=True)),
         (holdfast.InvalidArgument, lambda: fsspec.filesystem("holdfast", now="false")),

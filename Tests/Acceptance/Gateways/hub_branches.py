@@ -235,7 +235,7 @@ def test_a_deleted_model_takes_no_write_of_another_letter_case(world):
     site = world.site()
     door = node_door(site)
     site.publish("Org/M@1")
-    site("model", "delete", "Org/M")
+    site("model", "delete", "Org/M", "--all")
     door.request("POST", "/api/repos/create", {"name": "org/m"})
     door.get(API)
     door.request("POST", f"{API}/branch/dev", {})
@@ -269,7 +269,7 @@ def test_a_move_keeps_messages_and_labels(world):
     site.publish("org/old@1", content={"f": b"1"})
     for name, notes in (("org/a", ["--message", "a trial"]), ("org/b", ["--label", "approved=no"])):
         site("model", "copy", "org/old@1", f"{name}@1", *notes)
-        site("model", "delete", name)
+        site("model", "delete", name, "--all")
         move_model(door, "org/old", name, 400)
     commit(door, "org/old", inline("f", b"2"))
     move_model(door, "org/old", "org/m")
@@ -295,7 +295,7 @@ def test_a_move_does_not_bring_back_a_retired_version(world):
         for version in "12":
             site.publish(f"{name}@{version}", content={"f": version.encode()})
     site("model", "retire", "org/m@2")
-    site("model", "delete", "org/m")
+    site("model", "delete", "org/m", "--all")
     node_door(site).request("POST", "/api/repos/move", {"fromRepo": "org/old", "toRepo": "org/m"}, status=400)
     same(list(site.versions()), ["org/old@1", "org/old@2"], "the versions")
 

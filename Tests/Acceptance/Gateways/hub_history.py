@@ -39,6 +39,6 @@ def test_a_deletion_neither_cuts_a_history_nor_credits_files_to_another_commit(w
     third = put(door, "README.md", b"main")
     site("model", "delete", "org/m@1")
     same([history(door), last_commit(door, "w")], [[third], None], "after the first commit, main has")
-    site("model", "delete", "org/m", "--force")
+    site("model", "delete", "org/m", "--all", "--force")
     anew = put(door, "w", b"anew")
     same([history(door), last_commit(door, "w")], [[anew], anew], "after the whole model, main has")

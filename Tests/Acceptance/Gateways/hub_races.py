@@ -210,8 +210,8 @@ def test_a_deletion_takes_no_file_from_a_commit_that_is_imported_meanwhile(world
         return lambda: imports(site, hub, "--exclude", "*.onnx", name=name)
 
     def delete(name):
-        what = name if is_whole else f"{name}@{first[name]}"
-        return site("model", "delete", what, status=None, HOLDFAST_ENDPOINT=link.endpoint)
+        what = [name, "--all"] if is_whole else [f"{name}@{first[name]}"]
+        return site("model", "delete", *what, status=None, HOLDFAST_ENDPOINT=link.endpoint)
 
     for name, _, deletion in step_by_step(link, prepare, delete):
         expect(deletion.status == 0 or "Try again" in deletion.text, deletion.text)
@@ -239,13 +239,13 @@ def test_an_upload_does_not_begin_a_model_again_without_its_unchanged_files(worl
     preupload = ("POST", "/api/models/org/n/preupload/main",
                  {"files": [{"path": "f", "size": 2}, {"path": "g", "size": 3}]})
     expect(door.request(*preupload).json["files"][0].get("oid"), "the client may leave nothing out")
-    site("model", "delete", "org/n")
+    site("model", "delete", "org/n", "--all")
     for _ in range(2):  # A client repeats its commit in smaller parts.
         commit(door, "org/n", inline("g", b"new"), status=404)
     door.request(*preupload)
     commit(door, "org/n", inline("f", b"v2"), inline("g", b"new"))
     door.request(*preupload)
-    site("model", "delete", "org/n")
+    site("model", "delete", "org/n", "--all")
     door.request(*preupload, status=404)
 
 

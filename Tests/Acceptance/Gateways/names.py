@@ -98,7 +98,7 @@ def test_a_pushed_name_is_at_home_in_any_letter_case(world):
         door.get(f"/api/models/{name}/refs")
     imports(store, hub, "acme/tiny", status="failure", says="Somebody has pushed Acme/Tiny")
     means(door, "acme/tiny", files)
-    store("model", "delete", "Acme/Tiny", "--now")
+    store("model", "delete", "Acme/Tiny", "--all", "--now")
     door.get("/acme/tiny/resolve/main/config.json", status=404)
     same(hub.seen, [], "the upstream has seen")
 

@@ -45,7 +45,7 @@ def test_a_stranger_who_moves_to_an_old_name_stays_apart(world):
 def test_a_deletion_does_not_hand_the_own_name_to_a_stranger(world, first, second):
     """One name still points to the other, which is empty."""
     hub, door, files = with_two_names(world, first, second)
-    door.store("model", "delete", first)
+    door.store("model", "delete", first, "--all")
     hub.commit("gpt2", model("stranger"))
     load(door, "gpt2")
     same(load(door, "maker/gpt2"), files, "the own name has")
@@ -57,7 +57,7 @@ def test_an_old_answer_does_not_bring_a_deleted_model_back(world):
     load(door := Gateway(site, "--upstream", hub.url), NAME)
     hub.commit(NAME, second := model("second"))
     imports(site, hub, NAME)
-    site("model", "delete", NAME, "--now")
+    site("model", "delete", NAME, "--all", "--now")
     same(load(door, NAME), second, "main has")
 
 
@@ -75,7 +75,7 @@ def test_another_letter_case_escapes_no_policy_and_replaces_no_deleted_model(wor
     for name in ("a/t", "A/t"):
         site.publish(f"{name}@1", content={"name": name.encode()})
     site("status", says="A/t and a/t differ only in letter case")
-    site("model", "delete", "a/t")
+    site("model", "delete", "a/t", "--all")
     site("model", "pull", "a/t", world.path("pulled"), status="failure", says="There is no model")
     door.request("POST", "/api/models/A/t/tag/main", {"tag": "HEAD"}, status=400)
 

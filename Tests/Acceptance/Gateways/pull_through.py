@@ -81,7 +81,7 @@ def test_a_model_is_fetched_once_under_its_commit(world):
     hub.commits.clear()
     same(door.get(address("config.json")).body, files["config.json"], "after the upstream has removed it, main has")
 
-    store("model", "delete", NAME, "--now")
+    store("model", "delete", NAME, "--all", "--now")
     same(parts(store), [], "after the deletion, the partial versions are")
     hub.commits[NAME, first] = {"config.json": files["config.json"]}, "2020-01-01T00:00:00.000Z"
     same(door.get(address("config.json")).headers["X-Repo-Commit"], first, "a deleted model is fetched again at")
@@ -224,8 +224,8 @@ def test_only_names_that_nobody_pushed_go_upstream(world):
         commit = hub.commit(name, files)
     for name in ("org/pushed", "org/deleted", "org/freed"):
         site.publish(f"{name}@1", content={"own.txt": b"own"})
-    site("model", "delete", "org/deleted")
-    site("model", "delete", "org/freed", "--now")
+    site("model", "delete", "org/deleted", "--all")
+    site("model", "delete", "org/freed", "--all", "--now")
     door = Gateway(site, "--upstream", hub.url)
     limited = door.acting(new_token(site, "limited", "reader", "--models", "team/*"))
     for name in ("org/pushed", "org/deleted", "org/freed"):

@@ -293,7 +293,7 @@ def test_an_extraction_does_not_skip_a_revert(world):
     site("model", "delete", "team/m@3", "--now")
     same([site.json("backup", "extract", "--model", "team/m")["added"] for _ in range(2)], [1, 0], "the extracts add")
     same(site.pull("team/m"), good, "latest has")
-    site("model", "delete", "team/m", "--now")
+    site("model", "delete", "team/m", "--all", "--now")
     for name, options in (("team/m", []), ("team/new", ["--as", "team/new"])):
         for number, says in ((1, ""), (2, "The latest version is now"), (3, "The latest version is now")):
             site("backup", "extract", "--model", f"team/m@{number}", *options, says=says)
@@ -313,7 +313,7 @@ def test_an_extraction_warns_if_hub_clients_get_another_main(world):
     site.adopt(world.folder())
     site.back_up()
     for name in ("team/m", NAME):
-        site("model", "delete", name, "--force")
+        site("model", "delete", name, "--all", "--force")
     hub.commit(NAME, model("new"))
     imports(site, hub, NAME, "--include", "weights.bin")
     site("backup", "extract", "--model", "team/m", says="Hub clients get team/m@1 as main")
@@ -375,7 +375,7 @@ def test_no_recovery_gives_a_private_name_to_a_stranger_in_silence(world):
     hub.commit(NAME, model("stranger"))
     imports(site, hub, NAME)
     home.store(site, "team/gone@1")
-    site("model", "delete", "team/gone")
+    site("model", "delete", "team/gone", "--all")
     site("bucket", "check")
     site.adopt(place)
     site.back_up()

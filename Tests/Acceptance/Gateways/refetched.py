@@ -112,7 +112,7 @@ def test_an_import_from_a_bucket_brings_no_part_of_an_erased_commit(world):
     site("bucket", "check")
     other("backup", "extract", "--model", "t/extract", *place.options)
     for name in ("t/CASE", "t/extract"):
-        other("model", "delete", name, "--now")
+        other("model", "delete", name, "--all", "--now")
     other("bucket", "import", home.url, "--key", home.key, "--json", status=1, says='"imported":[]')
     for name in ("t/case", "t/extract"):
         gateway(other, hub).get(f"/api/models/{name}/revision/{hub.branches[name, 'main']}")
@@ -141,7 +141,7 @@ def test_a_commit_that_the_owner_of_a_bucket_has_extracted_stays_erased(world):
     hub, other = FakeHub(world), world.site(settings=QUICK)
     hub.commit(NAME, model("erased"))
     imports(other, hub, NAME, "--include", "config.json")
-    other("model", "delete", NAME, "--now")
+    other("model", "delete", NAME, "--all", "--now")
     home = Home(owner := extract(world, lambda site: imports(site, hub, NAME)))
     stored(owner)
     owner("bucket", "check")
@@ -151,7 +151,8 @@ def test_a_commit_that_the_owner_of_a_bucket_has_extracted_stays_erased(world):
 
 def undo_of(site, version):
     """Deletes it, and returns what the command says to undelete."""
-    return site("model", "delete", version).output.decode().split("holdfast model undelete ")[1].split()[0]
+    said = site("model", "delete", version, *["--all"] * ("@" not in version)).output.decode()
+    return said.split("holdfast model undelete ")[1].split()[0]
 
 
 def test_an_undelete_undoes_one_deletion_of_a_commit_and_names_the_others(world):

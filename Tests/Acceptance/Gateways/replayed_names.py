@@ -89,7 +89,7 @@ def test_a_replay_undoes_no_withdrawal_and_gives_way_to_no_fetch(world):
 
     def lost(site):
         site("model", "undelete", "t/undelete@v2")
-        site("model", "delete", "t/both")
+        site("model", "delete", "t/both", "--all")
         site("model", "retire", "t/retire@v1")
         site("model", "delete", f"{NAME}@{commits[0]}")
         for name in ("gone", "private"):
@@ -98,7 +98,7 @@ def test_a_replay_undoes_no_withdrawal_and_gives_way_to_no_fetch(world):
     def meanwhile(site):
         commit(node_door(site), "t/undelete", inline("w", b"fixed"))
         for reference in ("t/both@v2", "t/retire@v2", "t/gone", f"{NAME}@{commits[1]}"):
-            site("model", "delete", reference)
+            site("model", "delete", reference, *["--all"] * ("@" not in reference))
         hub.commit("t/private", {"w": b"stranger"})
         imports(site, hub, name="t/private")
 
@@ -280,7 +280,7 @@ def test_a_deletion_that_an_alias_blocks_is_undecided_and_puts_no_other_version_
             site("model", "delete", f"t/{name}@2")
             site("model", "alias", "delete", f"t/{name}", "main")
         for name in ("gone", "whole"):
-            site("model", "delete", f"t/{name}", "--force")
+            site("model", "delete", f"t/{name}", "--all", "--force")
 
     def meanwhile(site):
         site("model", "alias", "set", "t/blocked", "debug", "2")
@@ -430,7 +430,7 @@ def test_a_replay_undoes_no_later_import_and_no_rollback_under_the_old_name(worl
     def lost(site):
         site("model", "copy", "stage/a@1", "prod/a@1")
         for name in (NAME, "stage/a"):
-            site("model", "delete", name)
+            site("model", "delete", name, "--all")
         node_door(site).request("POST", "/api/repos/move", {"fromRepo": "team/m", "toRepo": "team/n"})
 
     def meanwhile(site):

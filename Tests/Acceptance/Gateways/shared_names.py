@@ -55,9 +55,9 @@ def test_an_extraction_hides_no_other_name_and_keeps_the_own_one(world):
         imports(fresh, hub, name)
     key = ["--key", place.key] if place.key else []
     extract = ["backup", "extract", "--model", "gpt2", "--repository", place.url, *key]
-    fresh(*extract, status="failure", says="holdfast model delete gpt2")
+    fresh(*extract, status="failure", says="holdfast model delete gpt2 --all")
     same(fresh.pull("gpt2"), new, "after the refusal, latest has")
-    fresh("model", "delete", "gpt2")
+    fresh("model", "delete", "gpt2", "--all")
     fresh(*extract)
     same(fresh.pull("gpt2"), old, "after the advice, latest has")
     hub.commit("gpt2", model("stranger"))

@@ -64,7 +64,7 @@ def test_wrong_bytes_cannot_be_resumed_at_another_gateway_or_at_a_node(world, si
         expect(is_cut(download), "wrong bytes have ended as a complete download")
     hub.faults.clear()
     second.get(LARGE, {"Range": "bytes=1000-"}, 412)
-    site("model", "delete", NAME, "--now")
+    site("model", "delete", NAME, "--all", "--now")
     imports(site, hub, "--as", NAME)
     for door in (second, node_door(site)):
         door.get(LARGE, {"Range": "bytes=1000-"}, 412)

@@ -27,7 +27,7 @@ def write_in_every_way(site, hub, org):
     door = Gateway(site, "--upstream", hub.url, is_open=False).acting(site.token)
     hub.commit(f"{org}/next", {"f": b"a stranger's"})
     door.get(f"/{org}/next/resolve/main/f", status=404)
-    site("model", "delete", f"{org}/gone")
+    site("model", "delete", f"{org}/gone", "--all")
 
 
 def test_names_that_the_older_release_has_made_stay_readable(world):

@@ -108,7 +108,7 @@ extension ClusterTests {
                             .put("x", Array("2".utf8)), .put("y", Array("3".utf8)), .get(.prefix(""), limit: 10),
                             .delete(.key("none")),
                         ],
-                        otherwise: [.delete(.prefix(""))]))
+                        otherwise: [.delete(.prefix("x"))]))
                 #expect(done.succeeded)
                 #expect(done.revision == before.revision + 1)
                 guard case .keys(let seen) = done.answers[2] else {

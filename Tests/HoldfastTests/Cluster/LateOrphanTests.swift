@@ -134,7 +134,7 @@ extension ClusterTests {
                 let error = await refusal { _ = try await rest.nodeOrphans(of: holder) }
                 #expect(error?.code == .preconditionFailed && error?.message.contains("cluster recover") == true)
                 #expect(await refusal { _ = try await rest.removeMember(holder) }?.code == .preconditionFailed)
-                try await rest.settleNodeOrphans(of: holder)
+                try await rest.settleNodeOrphans(of: holder, allowingLoss: true)
             }
         }
 

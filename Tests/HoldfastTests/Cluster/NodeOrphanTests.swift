@@ -90,10 +90,13 @@ extension ClusterTests {
                 // If that cannot be recorded, nothing has changed.
                 let renewal = cluster.directory(holder) + "/repair-renewal"
                 try FileManager.default.createDirectory(atPath: renewal + "/full", withIntermediateDirectories: true)
-                #expect(await refusal { try await rest.settleNodeOrphans(of: holder) }?.code == .resourceExhausted)
+                let unasked = await refusal { try await rest.settleNodeOrphans(of: holder) }
+                #expect(unasked?.losses?.contains("the value of the key 'k10'") == true)
+                let unrecorded = await refusal { try await rest.settleNodeOrphans(of: holder, allowingLoss: true) }
+                #expect(unrecorded?.code == .resourceExhausted)
                 #expect(try await rest.nodeOrphans(of: holder).count == min(orphans.count, 64))
                 try FileManager.default.removeItem(atPath: renewal)
-                try await rest.settleNodeOrphans(of: holder)
+                try await rest.settleNodeOrphans(of: holder, allowingLoss: true)
                 try await cluster.stop(holder)
                 try await expectRecovered(from: cluster, holder)
                 try await cluster.start(holder)

@@ -458,7 +458,7 @@ extension ClusterTests {
             let client = try HoldfastNode(.client([fake.endpoint], [FakeNode.secret.administratorToken]), logger: quiet)
             try await client.start()
             _ = try await client.store.delete("k")
-            _ = try await client.store.transaction(Transaction(then: [.delete(.prefix(""))]))
+            _ = try await client.store.transaction(Transaction(then: [.delete(.prefix("k"))]))
             #expect(try await client.store.models().map(\.bytes) == [.max])
             #expect(try await client.store.uploads().count == 1)
             #expect(try await client.store.members().nextID == .max)

@@ -200,7 +200,9 @@ extension ClusterTests {
                 let last = try #require(orphans.last)
                 #expect(last.epoch == 1 && last.revision == 3)
                 #expect(try await old.siteOrphans(after: last).isEmpty)
-                try await old.dropSiteOrphans(through: last.rewind)
+                let kept = await refusal { try await old.dropSiteOrphans(through: last.rewind) }
+                #expect(kept?.losses == ["the value of the key 'orphan'"])
+                try await old.dropSiteOrphans(through: last.rewind, allowingLoss: true)
                 #expect(try await old.siteOrphans().isEmpty)
                 let hashes = [
                     try await primary.statuses().first?.feedHash, try await standby.statuses().first?.feedHash,

@@ -117,7 +117,7 @@ extension ClusterTests {
                 // The node does not look at a hidden chunk for the thief, however damaged it is.
                 let file = try #require(try cluster.store(1).chunkSource.localFile(of: hidden.ids[0]))
                 try Data(count: hidden.chunks[0].readableBytes).write(to: URL(fileURLWithPath: file), options: .atomic)
-                _ = try await admin.deleteModel(ModelReference(name: "a/taken"))
+                _ = try await admin.deleteModel(ModelReference(name: "a/taken"), all: true)
                 #expect(try await thief.ask(.suspect(hidden.ids[0])) == .done)
                 #expect(FileManager.default.fileExists(atPath: file))
                 #expect(try await wide.ask(.suspect(hidden.ids[0])) == .done)

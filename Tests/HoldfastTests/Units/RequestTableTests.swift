@@ -256,6 +256,7 @@ import Testing
                 BackupRequests.schedule, #"{"isDryRun":false,"removes":true,"resumes":false,"schedule":\#(schedule)}"#,
                 #"{"backups":[\#(summary)]}"#),
             try job(BackupRequests.remove, "{}", "{}"),
+            try job(BackupRequests.unarchived, #"{"revision":7}"#, #"["the revisions 3 to 7"]"#),
             try job(BackupRequests.forget, #"{"id":"ab"}"#, #"{"bytes":1}"#),
             try job(
                 BackupRequests.list, "{}",
@@ -305,6 +306,10 @@ import Testing
                 #"{"deleted":["a"],"failed":[{"name":"b","reason":"r"}],"holdTrouble":"t","imported":["c"],"passedOver":[],"present":["d"]}"#
             ),
             try job(BucketRequests.leave, "{}", "{}"),
+            try job(
+                BucketRequests.erase, #"{"holds":[],"isDryRun":false,"isErasedOnly":true,"names":[]}"#,
+                #"{"bytes":1,"findings":["f"],"heldObjects":2,"holds":[],"isIncomplete":true,"objects":3,"versions":[]}"#
+            ),
             try job(BucketRequests.check, #"{"readsAll":true}"#, #"{"badObjects":1,"deletedObjects":2,"objects":3}"#),
             try same(
                 BucketRequests.node, "{}",

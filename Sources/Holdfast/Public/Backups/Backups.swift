@@ -88,11 +88,12 @@ public struct Backups: Sendable {
     }
 
     /// Removes a backup, and returns the bytes that this has freed. Throws `preconditionFailed` for the newest backup
-    /// that is proven.
-    public func forget(_ id: String) async throws(HoldfastError) -> UInt64 {
+    /// that is proven, and with `losses` if it has the last copy of writes, or of a version that nobody has deleted.
+    public func forget(_ id: String, allowingLoss: Bool = false) async throws(HoldfastError) -> UInt64 {
         switch place {
-        case .direct(let repository): try await repository.forget(id, as: nil)
-        case .cluster(let cluster): try await cluster.work(BackupRequests.forget, BackupName(id: id)).bytes
+        case .direct(let repository): try await repository.forget(id, as: nil, allowingLoss: allowingLoss)
+        case .cluster(let cluster):
+            try await cluster.work(BackupRequests.forget, ForgetWish(id: id, refusesLoss: !allowingLoss)).bytes
         }
     }
 

@@ -98,13 +98,13 @@ public struct BucketSetup: Codable, Sendable, Hashable {
 public struct BucketCheck: Codable, Sendable, Hashable {
     /// The objects that the cluster needs.
     public var objects: UInt64
-    /// The deleted objects of versions that were freed with `now`.
-    public var deletedObjects: UInt64
+    /// A check deletes nothing, but clients of release 0.3.0 need this field.
+    var deletedObjects: UInt64 = 0
     /// Objects that are missing, damaged or archived. The leader stores again what a node or the other site has.
     public var badObjects: UInt64
-    /// Objects of such versions that stay, because another cluster may need them.
+    /// Objects of versions that were freed with `now`, which no purge would erase, because another cluster may need them.
     public var heldObjects: UInt64?
-    /// Which versions are erased, and why others are not, in sentences.
+    /// What is wrong, and which deleted versions the bucket still has, in sentences.
     public var findings: [String]?
 }
 
@@ -163,8 +163,7 @@ extension Store {
     /// - Throws: `resourceExhausted` if the models do not fit on some node's disk.
     public func leaveBucket() async throws(HoldfastError) { _ = try await job(BucketRequests.leave, Nothing()).get() }
 
-    /// Compares a listing of the bucket with what the cluster needs, and erases the versions that were freed
-    /// with `now`, unless another cluster holds them.
+    /// Compares a listing of the bucket with what the cluster needs. It deletes nothing.
     ///
     /// - Parameter readingAll: also reads every object, as fast as the bucket gives them.
     public func checkBucket(readingAll: Bool = false) async throws(HoldfastError) -> BucketCheck {

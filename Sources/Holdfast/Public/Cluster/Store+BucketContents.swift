@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ReplicaCore
 
 /// What `Store.purgeBucket` has deleted, or would delete.
@@ -10,6 +11,8 @@ public struct BucketPurge: Codable, Sendable, Hashable {
         public var content: String?
         /// The IDs of silent holds whose clusters are gone for good.
         public var holds: [String] = []
+        /// Erases only the versions that were freed with `now`, and interrupted uploads. All else keeps its grace period.
+        public var isErasedOnly: Bool?
         /// Deletes nothing.
         public var isDryRun = false
         /// The only versions that may go, such as those that a dry run has shown to somebody.
@@ -47,6 +50,15 @@ public struct BucketPurge: Codable, Sendable, Hashable {
     public var holds: [String]
     /// Whether the bucket's versioning keeps copies of deleted objects. Nil if the purge deletes nothing.
     public var keepsOldVersions: Bool?
+    /// With `isErasedOnly`: which versions are erased, and why others are not, in sentences.
+    public var findings: [String]?
+    /// True if something stays that the purge was meant to remove.
+    public var isIncomplete: Bool?
+
+    /// The versions that lose objects or their record.
+    package var goingVersions: [Version] {
+        versions.filter { $0.staysBecause == nil || $0.losesObjects ?? ($0.bytes > 0) }
+    }
 }
 
 /// What `Store.importFromBucket` has done. Versions are `NAME@VERSION`.
@@ -76,8 +88,21 @@ public struct BucketImport: Codable, Sendable, Hashable {
 extension Store {
     /// Deletes the objects that wait for their grace period, and those that other owners have left. It spares what
     /// another cluster holds, and the versions that nobody has deleted. This cannot be undone.
-    public func purgeBucket(_ wish: BucketPurge.Wish = .init()) async throws(HoldfastError) -> BucketPurge {
-        try await job(BucketRequests.purge, wish).get()
+    ///
+    /// - Throws: `preconditionFailed` with `losses` if anything would go.
+    public func purgeBucket(_ wish: BucketPurge.Wish = .init(), allowingLoss: Bool = false)
+        async throws(HoldfastError) -> BucketPurge
+    {
+        let request = wish.isErasedOnly == true ? BucketRequests.erase : BucketRequests.purge
+        guard !allowingLoss, !wish.isDryRun else { return try await job(request, wish).get() }
+        var dry = wish
+        dry.isDryRun = true
+        let plan = try await job(request, dry).get()
+        try HoldfastError.refuse(
+            losing: plan.goingVersions.map { "the version \($0.name)" }
+                + (plan.objects > 0 ? ["\(Wording.count(plan.objects, "object")) in the bucket"] : [])
+                + wish.holds.map { "what the cluster with the hold \($0) needs" })
+        return plan
     }
 
     /// Publishes the versions of which the cluster's bucket has records. Their weights stay there. Aliases, policies,

@@ -49,7 +49,14 @@ extension Store {
 
     /// Tells a node that its orphans are saved elsewhere or given up. The node may then be removed, and begins anew at
     /// its next start. If the node does not answer, the other members allow its removal.
-    public func settleNodeOrphans(of node: UInt64) async throws(HoldfastError) {
+    ///
+    /// - Throws: `preconditionFailed` with `losses` if the cluster lacks some of their versions, values or aliases.
+    public func settleNodeOrphans(of node: UInt64, allowingLoss: Bool = false) async throws(HoldfastError) {
+        if !allowingLoss {
+            try await refuseLoss(of: "the writes of node \(node)") { (store, last) throws(HoldfastError) in
+                try await store.nodeOrphans(of: node, after: last)
+            }
+        }
         _ = try await router.call(NodeRequests.settleOrphans, NodeNumber(node), deadline: deadline)
     }
 }

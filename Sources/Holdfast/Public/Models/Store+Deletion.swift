@@ -26,7 +26,7 @@ public struct ModelDeletion: Sendable, Hashable {
 }
 
 extension Store {
-    /// Deletes a version, or all versions if the reference names none. They are hidden at once. Their bytes go after a
+    /// Deletes a version, or with `all` every version of a model. They are hidden at once. Their bytes go after a
     /// day, or earlier if a disk runs full; until then `undeleteModel` brings them back.
     ///
     /// The listings and other copies of a fetched commit are deleted with it. So are its single files,
@@ -35,13 +35,20 @@ extension Store {
     /// Up to 32 versions are deleted in one step. If a call for more of them fails, call it again.
     ///
     /// - Parameters:
+    ///   - all: must be true for a reference without a version, and false for any other.
     ///   - now: frees the bytes at once, also of versions that were deleted before. Pulls of them may then fail.
     ///   - force: deletes the aliases of these versions too.
     /// - Throws: `notFound`, or `preconditionFailed` if an alias names one of the versions.
     @discardableResult
     public func deleteModel(
-        _ reference: ModelReference, now: Bool = false, force: Bool = false
+        _ reference: ModelReference, all: Bool = false, now: Bool = false, force: Bool = false
     ) async throws(HoldfastError) -> ModelDeletion {
+        guard all ? reference.version == nil : reference.version?.isEmpty == false else {
+            throw HoldfastError(
+                .invalidArgument,
+                "Nothing was deleted. Name either one version, as \(reference.name)@VERSION, or only the model and --all "
+                    + "for all its versions.")
+        }
         var chosen = try await versions(deletedAs: reference, now: now)
         var looked: Revision?
         if chosen.contains(where: { $0.fetched != nil }) {

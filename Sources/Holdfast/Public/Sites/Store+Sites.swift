@@ -83,7 +83,14 @@ extension Store {
     }
 
     /// Forgets the orphans of all rewinds through one (`SiteOrphan.rewind`); the chunks that only they named go with the next sweep.
-    public func dropSiteOrphans(through rewind: UInt64) async throws(HoldfastError) {
+    ///
+    /// - Throws: `preconditionFailed` with `losses` if the primary lacks some of their versions, values or aliases.
+    public func dropSiteOrphans(through rewind: UInt64, allowingLoss: Bool = false) async throws(HoldfastError) {
+        if !allowingLoss {
+            try await refuseLoss(of: "the orphans") { (store, last) throws(HoldfastError) in
+                try await store.siteOrphans(after: last).filter { $0.rewind <= rewind }
+            }
+        }
         try await carryOut(SiteRequests.dropOrphans, RewindNumber(rewind: rewind))
     }
 

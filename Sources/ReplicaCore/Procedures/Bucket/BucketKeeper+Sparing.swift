@@ -56,7 +56,9 @@ extension BucketKeeper {
                 case .due:
                     isKept[key] == false && entry.state.isFreed && entry.era == record.era
                         && settings.isOver(settings.graceMilliseconds, since: recorded.clock, at: clock)
-                case .erased: isKept[key] == false && state.isErased
+                case .erased:
+                    isKept[key] == false && state.isErased
+                        && sweep.confirmed?.contains(recorded.version.fullName) != false
                 case .all:
                     (state.isDeleted || sweep.isNamed(recorded.version) && !undropped.contains(key))
                         && sweep.confirmed?.contains(recorded.version.fullName) != false

@@ -15,7 +15,7 @@ package struct BucketSweep: Sendable {
     package struct Version: Sendable {
         package var stored: StoredVersion
         var entries: [RecordedVersion.Entry]
-        /// Whether a check would have erased it before this sweep has announced anything.
+        /// Whether `delete --now` had freed it before this sweep has announced anything.
         let wasErased: Bool
         /// Whether this cluster has freed it, whatever the record says.
         package let isFreedHere: Bool
@@ -56,7 +56,7 @@ package struct BucketSweep: Sendable {
         case shared
         /// Kept versions have all its chunks. Once these are freed, only its record keeps the chunks for a backup.
         case backedUp
-        /// This owner has not marked it, so only an operator's check or purge removes it.
+        /// This owner has not marked it, so only an operator's purge removes it.
         case unmarked
     }
 
@@ -122,7 +122,7 @@ package struct BucketSweep: Sendable {
 
 extension BucketSweep {
     /// Whether the operator has named this version.
-    func isNamed(_ version: StoredVersion) -> Bool {
+    package func isNamed(_ version: StoredVersion) -> Bool {
         version.isAmong(names) && (contents.isEmpty || contents.contains(version.contentID))
     }
 }
