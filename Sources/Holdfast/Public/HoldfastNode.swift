@@ -221,13 +221,14 @@ public final class HoldfastNode: Sendable {
     ///   - tokens: a join token, or an administrator's. Without any, this looks for tokens as a client does.
     ///   - listen: where the node will listen, `HOST:PORT`; nil if the configuration says so at each start.
     ///   - timeoutMilliseconds: how long the cluster may take to describe itself.
+    ///   - allowUnencrypted: lets a directory that is not encrypted join an encrypted cluster.
     /// - Returns: the node's ID.
     /// - Throws: `alreadyExists` for a directory that is not empty or an ID that was used, with nothing touched; `unavailable` where no
     ///   node answers.
     @discardableResult
     public static func format(
         directory: String, id: UInt64? = nil, joining endpoints: [String], tokens: [Token] = [], listen: String? = nil,
-        timeoutMilliseconds: Int = 30_000, logger: Logger
+        timeoutMilliseconds: Int = 30_000, allowUnencrypted: Bool = false, logger: Logger
     ) async throws(HoldfastError) -> UInt64 {
         var configuration = NodeConfiguration(.client(endpoints: endpoints))
         configuration.timeoutMilliseconds = timeoutMilliseconds
@@ -243,7 +244,9 @@ public final class HoldfastNode: Sendable {
         let key = PrivateKey()
         let answer: JoinAnswer
         do throws(HoldfastError) {
-            let node = if let id { id } else { try await client.store.membership(.linearizable).nextID }
+            let report = try await client.store.membership(id == nil ? .linearizable : .stale)
+            try DiskEncryption.require(for: directory, isNeeded: report.isEncrypted == true && !allowUnencrypted)
+            let node = id ?? report.nextID
             answer = try await client.store.carryOut(
                 JoinRequests.certify, NodeKey(node: node, key: Base64(key.publicKey.der)))
             await client.stop()

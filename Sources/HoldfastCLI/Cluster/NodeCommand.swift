@@ -58,6 +58,8 @@ struct NodeCommand: ParsableCommand {
         var secretFile: String?
         @Option(help: ArgumentHelp("With --join: a join token, instead of your login.", valueName: "token"))
         var joinToken: String?
+        @Flag(help: DiskKey.unencryptedHelp)
+        var allowUnencrypted = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -119,7 +121,8 @@ struct NodeCommand: ParsableCommand {
             }
             let node = try await HoldfastNode.format(
                 directory: data, id: id, joining: endpoints, tokens: tokens, listen: listen,
-                timeoutMilliseconds: global.timeoutMilliseconds(), logger: global.logger(default: .error))
+                timeoutMilliseconds: global.timeoutMilliseconds(), allowUnencrypted: allowUnencrypted,
+                logger: global.logger(default: .error))
             if global.json {
                 StandardOutput.json(Joined(data: data, id: node))
             } else {

@@ -55,6 +55,8 @@ struct ServeCommand: AsyncParsableCommand {
     var certificateNames: String?
     @Flag(help: "Keep the directory encrypted. It must be empty at first.")
     var encrypt = false
+    @Flag(help: DiskKey.unencryptedHelp)
+    var allowUnencrypted = false
     @Option(help: ArgumentHelp("How to store models: raw (default), or packed (compressed).", valueName: "form"))
     var chunkForm: String?
     @Option(
@@ -194,6 +196,7 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.data] = data
         flags[.autoSuspend] = autoSuspend ? "true" : nil
         flags[.encrypt] = encrypt ? "true" : nil
+        flags[.allowUnencrypted] = allowUnencrypted ? "true" : nil
         flags[.keyFile] = keyFile
         flags[.chunkForm] = chunkForm
         flags[.cacheBytes] = cacheBytes

@@ -11,7 +11,7 @@ struct ServeSettings {
             timeoutMilliseconds
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds, auditMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
-        case encrypt, keyFile, advertise, secretFile
+        case encrypt, allowUnencrypted, keyFile, advertise, secretFile
         case spare, replaceAfterMilliseconds, replaceGapMilliseconds
         case alertCommand, joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend, chunkForm
@@ -82,6 +82,7 @@ struct ServeSettings {
         configuration.certificateNames =
             values[.certificateNames]?.text.split { $0 == "," || $0 == " " }.map(String.init) ?? []
         configuration.replace = try number(.replace).map { UInt64($0) }
+        configuration.allowUnencrypted = try truth(.allowUnencrypted) ?? false
         configuration.spare = try truth(.spare) ?? false
         try set(.replaceAfterMilliseconds, &configuration.replaceAfterMilliseconds)
         try set(.replaceGapMilliseconds, &configuration.replaceGapMilliseconds)
