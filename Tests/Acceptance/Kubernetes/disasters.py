@@ -85,6 +85,26 @@ def test_a_restore_into_an_empty_namespace_forms_a_cluster(operator):
     operator.finds_it_stored()
 
 
+def test_a_new_volume_is_as_large_as_the_largest(operator):
+    """Two volumes have grown, in different units. One pod gets a new volume, and then all do."""
+    def sizes():
+        claims = operator.plane.all("persistentvolumeclaims")
+        return [claims[name]["spec"]["resources"]["requests"]["storage"] for name in sorted(claims)]
+
+    operator.plane.request("POST", "/apis/storage.k8s.io/v1/storageclasses", {
+        "metadata": {"name": "growing", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+        "provisioner": "test", "allowVolumeExpansion": True})
+    variables = install_with_a_backup(operator)
+    for number, size in ((0, "900Gi"), (2, "1T")):
+        operator.plane.request("PATCH", f"persistentvolumeclaims/data-holdfast-{number}",
+                               {"spec": {"resources": {"requests": {"storage": size}}}})
+    operator(f"{ADMIN} replace 1", "yes\n")
+    same(sizes(), ["900Gi", "1T", "1T"], "after the replacement, the sizes are")
+    operator(operator.page("Restore a backup"), "yes\n", **variables)
+    same(sizes(), ["1T"] * 3, "after the restore, the sizes are")
+    operator.finds_it_stored()
+
+
 def test_a_restore_that_fails_or_is_interrupted_starts_no_node(operator):
     """It keeps the old volumes, and the next run goes on with the same Job."""
     operator.edit("nodes.yaml", "          ports:\n",
