@@ -177,7 +177,7 @@ def test_a_false_404_for_a_list_harms_no_running_backup(world):
     liar.hook = hook
     running = site.begin("backup", "run", "--json")
     expect(held.wait(60), "no manifest was put")
-    world("backup", "forget", first, *place.options, status=69, says="no space is freed")
+    world("backup", "forget", first, *place.options, "--yes", status=69, says="no space is freed")
     go.set()
     world.restores(place, site.state, running.end(0).json["id"])
 

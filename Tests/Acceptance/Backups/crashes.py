@@ -133,14 +133,14 @@ def test_a_stopped_backup_outlives_a_sweep_that_takes_it_for_dead(world):
 
     def overtake(place):
         scene.site.back_up(*place.options, "--exclude", "*")
-        world("backup", "forget", scene.old["id"], *place.options)
+        world("backup", "forget", scene.old["id"], *place.options, "--yes")
     stop_at_every_step(scene, overtake)
 
 
 def test_a_stopped_backup_outlives_a_sweep_of_what_it_uses(world):
     """Story 3: SIGSTOP at every step, and the backup whose objects it uses is forgotten and swept. It restores."""
     scene = Scene(world)
-    stop_at_every_step(scene, lambda place: world("backup", "forget", scene.old["id"], *place.options))
+    stop_at_every_step(scene, lambda place: world("backup", "forget", scene.old["id"], *place.options, "--yes"))
 
 
 def test_a_backup_may_be_killed_at_every_request(world):

@@ -392,7 +392,7 @@ def test_a_full_backup_does_not_use_the_copy_that_has_repaired_an_older_one(worl
     else:
         flip_bits(place, [chunk])
     world("backup", "verify", "--level", "all", *place.options, status=1)
-    world("backup", "forget", site.back_up(*place.options)["id"], *place.options)
+    world("backup", "forget", site.back_up(*place.options)["id"], *place.options, "--yes")
     repair, = set(copies_of_the_model(place)) - {chunk}
     full = site.back_up(*place.options, "--kind", "full")
     flip_bits(place, [repair])

@@ -270,7 +270,7 @@ def test_two_copies_that_only_a_client_backs_up_are_told_apart(world):
         world("key", "put", "who", store, "--local", store)
     first, second = (world.json("backup", "run", "--local", store, *place.options)["id"] for store in ("one", "two"))
     world.refuses(place, says="a copy of the other")
-    world("backup", "forget", first, *place.options)
+    world("backup", "forget", first, *place.options, "--yes")
     same(world.restores(place, State({"who": "two"}, {}))["backup"]["id"], second, "the backup is")
 
 
