@@ -41,8 +41,6 @@ package final class Inspector: Sendable {
         package var marks = FileMarks()
         /// The first file with each mark.
         package var examples: [FileMark: String] = [:]
-        /// Whether the manifest has the second format.
-        package var isLarge = false
         package var wholeness = Wholeness()
         package var signature: Result<Endorsement, SignatureFault>
     }
@@ -173,7 +171,6 @@ package final class Inspector: Sendable {
             let question = SignatureQuestion(signers: subject.signers, time: time)
             var findings = Findings(signature: try inspection.endorsement(question, marks: marks))
             findings.wholeness = check.verdict()
-            findings.isLarge = Manifest.isLarge(bytes: root.manifestBytes, items: manifest.items)
             for (file, mark) in zip(manifest.files, marks) {
                 findings.marks.append(mark)
                 if findings.examples[mark] == nil { findings.examples[mark] = file.path }

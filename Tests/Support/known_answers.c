@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 #include <zlib.h>
+#include <zstd.h>
 
 enum { bytes_max = CHF_PACK_BYTES_MAX };
 static uint8_t noise[bytes_max], base[bytes_max], raw[bytes_max], packed[bytes_max], other[bytes_max];
@@ -131,7 +132,7 @@ static void make_weights(size_t width, size_t count) {
 static void check_compression(void) {
     const size_t count = 300001;
     make_weights(1, count);
-    size_t length = chf_zstd_compress(packed, bytes_max, base, count, 3);
+    size_t length = ZSTD_compress(packed, bytes_max, base, count, 3);
     show("zstd", packed, length);
     assert(chf_zstd_size(packed, length) == count);
     assert(chf_zstd_expand(memset(other, 0, count), count, packed, length) && memcmp(other, base, count) == 0);

@@ -109,11 +109,7 @@ int chf_fscrypt_encrypt(int directory, const uint8_t *identifier);
 int chf_key_wrap(
     int wraps, const uint8_t *secret, size_t secret_count, const uint8_t *salt, const uint8_t *from, uint8_t *to);
 
-// Bytes that a zstd frame (RFC 8878) of so many bytes needs at most.
-size_t chf_zstd_bound(size_t count);
-// One zstd frame that says how long its content is: its bytes, or 0 if it does not fit.
-size_t chf_zstd_compress(void *to, size_t capacity, const void *from, size_t count, int level);
-// How long a frame says that its content is; 0 for none, or no frame.
+// How long a zstd frame (RFC 8878) says that its content is; 0 for none, or no frame.
 size_t chf_zstd_size(const void *from, size_t count);
 // Whether the frame's content is exactly `capacity` bytes, which are then at `to`.
 int chf_zstd_expand(void *to, size_t capacity, const void *from, size_t count);

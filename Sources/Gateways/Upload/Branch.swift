@@ -82,8 +82,8 @@ struct Branch: Sendable {
             let copies = try await author.store.copies(of: version)
             return isFinal ? copies.places.count { $0.kind == "node" && $0.state == "whole" } > 1 : copies.isOnDisk
         } catch {
-            // The nodes run an older release, or this one does not know the version yet.
-            guard error.code == .incompatible || error.code == .notFound else { throw error }
+            // This node does not know the version yet.
+            guard error.code == .notFound else { throw error }
             return false
         }
     }

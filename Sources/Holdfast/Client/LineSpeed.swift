@@ -28,20 +28,8 @@ struct LineSpeed: Sendable {
     }
 }
 
-/// What a client knows about packing on its lines.
+/// The speeds of a client's two directions.
 struct Lines: Sendable {
     var down = LineSpeed()
     var up = LineSpeed()
-    private var rawUntil = NIODeadline.distantPast
-
-    /// Whether the nodes are believed to know packed chunks.
-    var takePacked: Bool { rawUntil <= .now() }
-
-    /// Returns whether this is how a node of release 0.1.0 answers a packed request. Chunks then go raw for a minute.
-    mutating func isOfOlderNode(_ error: HoldfastError) -> Bool {
-        // A request for another token has its kind inside.
-        guard error.code == .incompatible || error.code == .invalidArgument else { return false }
-        rawUntil = .now() + .minutes(1)
-        return true
-    }
 }

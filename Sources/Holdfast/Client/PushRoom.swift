@@ -12,7 +12,7 @@ struct PushRoom: Codable, Sendable, Equatable {
     var node: UInt64?
     /// Whether that node packs what it stores.
     var isPacked: Bool?
-    /// The cluster's feature version. Release 0.2.0 does not say it.
+    /// The cluster's feature version. Without it, a client of release 0.3.0 pushes no large manifest.
     var featureVersion: UInt32?
 
     /// A node that does not answer counts as one with room, so a push is refused only if it cannot succeed.
@@ -28,13 +28,12 @@ struct PushRoom: Codable, Sendable, Equatable {
 }
 
 extension Store {
-    /// Throws before a push begins if its new bytes do not fit, or if some node could not read its manifest. The files
+    /// Throws before a push begins if its new bytes do not fit. The files
     /// are read only if the whole model does not fit.
     func checkRoom(for plan: PushPlan, progress: (@Sendable (TransferProgress) -> Void)?) async throws(HoldfastError) {
         // To ask all nodes can take longer than to send so little.
-        guard plan.totalBytes > ModelLimits.chunkBytesMax || plan.isLarge else { return }
+        guard plan.totalBytes > ModelLimits.chunkBytesMax else { return }
         let answer = try await router.call(ModelRequests.room, Nothing(), deadline: deadline)
-        if plan.isLarge { try Manifest.checkLargeIsAllowed(featureVersion: answer.featureVersion ?? 0) }
         guard let free = answer.bytes, let node = answer.node, plan.totalBytes > free,
             let deleted = try await deletedBytes(), plan.totalBytes - free > deleted
         else { return }

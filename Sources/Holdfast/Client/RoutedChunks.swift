@@ -31,20 +31,19 @@ struct RoutedChunks: ChunkSource {
 
     func transfer(_ id: ChunkID, base: ChunkID?) async throws(HoldfastError) -> WireChunk {
         let get = ChunkGet(id: id, model: model)
-        let lines = router.state.withLock { $0.lines }
-        if directory == nil, !readsFiles, router.learns, lines.takePacked {
-            var sent: WireChunk?
-            router.state.withLock { $0.lines.down.began(now: .now()) }
-            defer { router.state.withLock { [sent] in $0.lines.down.ended(rawBytes: sent?.wholeBytes, now: .now()) } }
-            do throws(HoldfastError) {
-                let asked = PackedGet(chunk: get, packs: lines.down.isSlow, base: base)
-                sent = WireChunk(answer: try await fetch(id, .getPacked, asked.encoded))
-            } catch {
-                guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
-            }
-            if let sent { return sent }
+        guard directory == nil, !readsFiles, router.learns else {
+            return WireChunk(raw: try await fetch(id, .getChunk, get.encoded))
         }
-        return WireChunk(raw: try await fetch(id, .getChunk, get.encoded))
+        let packs = router.state.withLock { state in
+            state.lines.down.began(now: .now())
+            return state.lines.down.isSlow
+        }
+        var rawBytes: Int?
+        defer { router.state.withLock { [rawBytes] in $0.lines.down.ended(rawBytes: rawBytes, now: .now()) } }
+        let asked = PackedGet(chunk: get, packs: packs, base: base)
+        let sent = WireChunk(answer: try await fetch(id, .getPacked, asked.encoded))
+        rawBytes = sent.wholeBytes
+        return sent
     }
 
     private func fetch(_ id: ChunkID, _ kind: FrameKind, _ body: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {

@@ -135,13 +135,7 @@ struct RoutedUploads: UploadPlane {
     }
 
     func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID], bases: ChunkBases?) async throws(HoldfastError) {
-        do throws(HoldfastError) {
-            _ = try await repeated(.uploadAdd(upload, first: UInt64(firstOrdinal), ids: ids, bases: bases))
-        } catch {
-            // A site of an older release may have taken over.
-            guard bases != nil, error.code == .incompatible || error.code == .invalidArgument else { throw error }
-            try await add(upload, firstOrdinal: firstOrdinal, ids: ids)
-        }
+        _ = try await repeated(.uploadAdd(upload, first: UInt64(firstOrdinal), ids: ids, bases: bases))
     }
 
     /// Sends a command that changes nothing if it arrives twice. If nobody knows what became of it, it is sent again.
@@ -185,16 +179,8 @@ struct RoutedUploads: UploadPlane {
     {
         let request = ChunkRequest.have(
             upload, first: UInt64(firstOrdinal), count: count, appliedAtLeast: 0, checksFiles: checksFiles)
-        let payload: ByteBuffer
-        do throws(HoldfastError) {
-            payload = try await router.send(
-                .chunkMessage, ByteBuffer(bytes: request.encoded()), to: .uploads, deadline: store.deadline, in: history
-            )
-        } catch {
-            // Nodes of 0.2.0 and earlier know only the plain request, and call the other one malformed.
-            guard !checksFiles, error.code == .invalidArgument else { throw error }
-            return try await have(upload, firstOrdinal: firstOrdinal, count: count, checksFiles: true)
-        }
+        let payload = try await router.send(
+            .chunkMessage, ByteBuffer(bytes: request.encoded()), to: .uploads, deadline: store.deadline, in: history)
         let answer = try ChunkAnswer.decode(payload)
         switch answer {
         case .bitmap(let bitmap): return (0..<count).map { $0 < bitmap.count && bitmap[$0] }
@@ -210,15 +196,11 @@ struct RoutedUploads: UploadPlane {
         let put = ChunkPut(upload: upload, ordinal: UInt64(ordinal), id: id)
         let packs = router.state.withLock { state in
             state.lines.up.began(now: .now())
-            return state.lines.takePacked && state.lines.up.isSlow
+            return state.lines.up.isSlow
         }
         defer { router.state.withLock { $0.lines.up.ended(rawBytes: bytes.readableBytes, now: .now()) } }
         if packs, router.learns, let packed = await WorkThreads.models.compute({ bytes.packed() }) {
-            do throws(HoldfastError) {
-                return try await send(.putPacked, put, packed)
-            } catch {
-                guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
-            }
+            return try await send(.putPacked, put, packed)
         }
         try await send(.putChunk, put, bytes)
     }
@@ -247,8 +229,6 @@ struct RoutedUploads: UploadPlane {
                 PartRequests.held, asked, deadline: store.deadline, attempt: patience, in: history)
             return (answer.ordinals.map { Int(clamping: $0) }, (answer.lost ?? []).map { Int(clamping: $0) })
         } catch {
-            // An older node cannot tell. The publish still waits for a quorum, but fails if a node is lost before.
-            if error.code == .incompatible { return (ordinals, []) }
             throw noted(error)
         }
     }

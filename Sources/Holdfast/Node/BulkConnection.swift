@@ -220,7 +220,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
                 await chunks.doubt(id)
                 chunk = try await chunks.read(id, caches: false, deadline: deadline)
             }
-            return try await chunks.keeper.readers.run { [chunk] () throws(HoldfastError) in LinkChunk.encode(chunk) }
+            return CheckedChunk.encode(chunk)
         case .backupObject: return try await gate.parts.backups.slice(payload)
         case .snapshotPart:
             var body = payload

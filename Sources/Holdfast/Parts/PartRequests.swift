@@ -26,7 +26,6 @@ enum PartRequests {
         [
             .read(list) { (asked, view, call) throws(HoldfastError) in
                 let state = call.parts.state.now
-                guard state.featureVersion >= FeatureVersion.fifth else { throw HoldfastError(Refusal.noPartsYet) }
                 if asked.after == .max { return PartList(parts: [], hasMore: false) }
                 if view.isShared { return nil }
                 let rights = call.gate.rights
@@ -48,9 +47,6 @@ enum PartRequests {
             },
             .task(seal) { (asked, call) async throws(HoldfastError) in
                 guard let part = asked.part else { throw HoldfastError(.invalidArgument, "Name the part.") }
-                guard call.parts.state.now.featureVersion >= FeatureVersion.fifth else {
-                    throw HoldfastError(Refusal.noPartsYet)
-                }
                 let totals = try asked.totals
                 try await call.gate.publish(asked, deadline: call.deadline) { (number) async throws(HoldfastError) in
                     try await call.parts.chunks.publisher.seal(

@@ -17,9 +17,7 @@ enum BaseRequests {
                 try NameRules.check(asked.name)
                 if let version = asked.version { try NameRules.check(version: version) }
                 let now = call.parts.state.now
-                let isUsed =
-                    now.site.peer != nil && now.featureVersion >= FeatureVersion.fourth
-                    || now.members.everyone.count > 1 && now.featureVersion >= FeatureVersion.fifth
+                let isUsed = now.site.peer != nil || now.members.everyone.count > 1
                 guard call.rights.allows(.model(.pull, asked.name)) else { return PushBase(isUsed: isUsed) }
                 let found = try RequestService.rows { () throws(RowError) in try view.model(asked.name, asked.version) }
                 return PushBase(model: found?.isDeleted == false ? found : nil, isUsed: isUsed)

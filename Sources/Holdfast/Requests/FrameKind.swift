@@ -44,7 +44,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     // What one site asks of any node of the other: see `LinkRequests`.
     case sitePoll = 72
     case siteChunks = 73
-    /// A chunk for a site that knows no `getPacked`, compressed where that saves anything: see `LinkChunk`.
+    /// A chunk that has arrived damaged, once more: see `CheckedChunk`.
     case siteChunk = 80
     case siteSeed = 88
     case siteRows = 89

@@ -79,9 +79,6 @@ enum ModelRequests {
         let totals = try asked.totals
         let model = try await call.gate.publish(asked, deadline: call.deadline) {
             (number) async throws(HoldfastError) in
-            guard latest == nil || call.parts.state.now.featureVersion >= FeatureVersion.fourth else {
-                throw HoldfastError(.unavailable, "No push can have a condition until every node runs this release.")
-            }
             // The chunks of ended parts may be swept, and then no receipts would ever come.
             if let ends = asked.ends, case let open = call.parts.state.now.replicated.uploads.all,
                 open.contains(where: { $0.id == asked.upload }),

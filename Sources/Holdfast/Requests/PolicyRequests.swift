@@ -75,7 +75,6 @@ extension Call {
     func inspect(_ publication: inout Publication, allowingIncomplete: Bool?) async throws(HoldfastError) {
         guard let (model, found) = try await findings(for: &publication) else { return }
         let (name, keeper) = (publication.name, parts.chunks.keeper)
-        if found.isLarge { try Manifest.checkLargeIsAllowed(featureVersion: parts.state.now.featureVersion) }
         if let allowingIncomplete {
             if !allowingIncomplete, let refusal = found.wholeness.refusal { throw refusal }
             publication.notes.labels[VersionNotes.incompleteLabel] = found.wholeness.label

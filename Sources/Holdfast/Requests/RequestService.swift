@@ -184,16 +184,6 @@ final class RequestService: @unchecked Sendable {
         {
             throw HoldfastError(.unavailable, "No version can be retired until every node runs this release.")
         }
-        if case .deletion(let asked) = envelope.command, asked.condition != nil, replica.raft.role == .leader,
-            state.now.featureVersion < FeatureVersion.fifth
-        {
-            throw HoldfastError(.unavailable, "No deletion can have a condition until every node runs this release.")
-        }
-        if case .rollout = envelope.command, replica.raft.role == .leader,
-            state.now.featureVersion < FeatureVersion.fifth
-        {
-            throw HoldfastError(Refusal.rolloutsWait)
-        }
         if case .alias(let asked) = envelope.command, asked.allowsIncomplete, replica.raft.role == .leader,
             state.now.featureVersion < FeatureVersion.sixth
         {
@@ -204,12 +194,6 @@ final class RequestService: @unchecked Sendable {
             let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.members)
         {
             throw refusal
-        }
-        if case .uploadAdd(_, _, _, _?) = envelope.command, replica.raft.role == .leader,
-            state.now.featureVersion < FeatureVersion.fourth
-        {
-            // An older member could not read it in the log.
-            throw HoldfastError(.incompatible, "Chunks can name bases only when every node runs this release.")
         }
         if case .site(.fence(let epoch, _)) = envelope.command {
             replica.heardEpoch = max(replica.heardEpoch, epoch)

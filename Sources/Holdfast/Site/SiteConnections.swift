@@ -120,16 +120,11 @@ final class SiteConnections: Sendable {
     func hints(for ids: [ChunkID], at router: Router) async throws(HoldfastError) -> NodeChunks.Hints {
         var (bases, lengths): NodeChunks.Hints = ([:], [:])
         for first in stride(from: 0, to: ids.count, by: PairQuestion.chunksMax) {
-            guard router.state.withLock({ $0.lines.takePacked }) else { break }
             let asked = Array(ids[first...].prefix(PairQuestion.chunksMax))
-            do throws(HoldfastError) {
-                let deadline = NIODeadline.now() + patience.withLock { $0.attempt }
-                let list = try await router.call(BaseRequests.pairs, PairQuestion(chunks: asked), deadline: deadline)
-                for pair in list.pairs where asked.contains(pair.chunk) { bases[pair.chunk] = pair.base }
-                for (id, length) in zip(asked, list.lengths ?? []) { lengths[id] = length }
-            } catch {
-                guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
-            }
+            let deadline = NIODeadline.now() + patience.withLock { $0.attempt }
+            let list = try await router.call(BaseRequests.pairs, PairQuestion(chunks: asked), deadline: deadline)
+            for pair in list.pairs where asked.contains(pair.chunk) { bases[pair.chunk] = pair.base }
+            for (id, length) in zip(asked, list.lengths ?? []) { lengths[id] = length }
         }
         return (bases, lengths)
     }
@@ -140,17 +135,13 @@ final class SiteConnections: Sendable {
     func chunk(_ id: ChunkID, base: ChunkID?, checks: Bool, from router: Router) async throws(HoldfastError) -> (
         WireChunk, Int
     ) {
-        if !checks, router.state.withLock({ $0.lines.takePacked }) {
-            do throws(HoldfastError) {
-                let get = PackedGet(chunk: ChunkGet(id: id), packs: true, base: base)
-                let sent = try await send(.getPacked, get.encoded, over: router)
-                return (WireChunk(answer: sent), sent.readableBytes)
-            } catch {
-                guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
-            }
+        guard checks else {
+            let get = PackedGet(chunk: ChunkGet(id: id), packs: true, base: base)
+            let sent = try await send(.getPacked, get.encoded, over: router)
+            return (WireChunk(answer: sent), sent.readableBytes)
         }
         let sent = try await send(.siteChunk, ByteBuffer(bytes: id.bytes), over: router)
-        let raw = try await WorkThreads.models.run { () throws(HoldfastError) in try LinkChunk.decode(sent) }
+        let raw = try await WorkThreads.models.run { () throws(HoldfastError) in try CheckedChunk.decode(sent) }
         return (WireChunk(raw: raw), sent.readableBytes)
     }
 

@@ -71,12 +71,12 @@ struct ModelShow: AsyncParsableCommand {
         }
     }
 
-    /// Nil if the node runs an older release, or has not heard of the version yet.
+    /// Nil if the node has not heard of the version yet.
     private static func copies(of version: ModelVersion, in store: Store) async throws -> VersionCopies? {
         do throws(HoldfastError) {
             return try await store.copies(of: version)
         } catch {
-            guard error.code == .incompatible || error.code == .notFound else { throw error }
+            guard error.code == .notFound else { throw error }
             return nil
         }
     }

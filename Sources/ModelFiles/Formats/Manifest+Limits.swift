@@ -13,12 +13,6 @@ extension Manifest {
         bytes > ModelLimits.firstManifestBytesMax || items > ModelLimits.firstManifestItemsMax
     }
 
-    /// Throws unless every node of a cluster with this feature version reads a large manifest.
-    package static func checkLargeIsAllowed(featureVersion: UInt32) throws(HoldfastError) {
-        guard featureVersion < FeatureVersion.fifth else { return }
-        throw HoldfastError(Refusal.needsUpgrade("A model with so many tensors or chunks", to: FeatureVersion.fifth))
-    }
-
     /// The bytes of a manifest that is to be published. Throws `invalidArgument` if the version is past a limit.
     package func encodedWithinLimits() throws(HoldfastError) -> [UInt8] {
         try Self.check(files.count, "files", atMost: ModelLimits.filesMax)

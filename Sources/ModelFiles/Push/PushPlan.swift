@@ -26,8 +26,6 @@ package struct PushPlan: Sendable {
     package private(set) var warnings: [PushWarning]
     /// What the files say against the version.
     package private(set) var wholeness = Wholeness()
-    /// Whether the manifest will need the second format.
-    package private(set) var isLarge = false
     /// It has the same files, in the same order.
     private let listing: FolderListing
     private let hubNotes: HubNotes
@@ -85,11 +83,11 @@ package struct PushPlan: Sendable {
     }
 
     /// Throws if the version is past a limit. Hashes have a fixed length, so zeros can stand for them.
-    private mutating func measure() throws(HoldfastError) {
+    private func measure() throws(HoldfastError) {
         let draft = Manifest(
             files.map(\.layout), digests: files.map { _ in .zero },
             chunks: files.flatMap(\.layout.chunks).map { Manifest.Chunk(id: .zero, bytes: $0) })
-        isLarge = Manifest.isLarge(bytes: UInt64(try draft.encodedWithinLimits().count), items: draft.items)
+        _ = try draft.encodedWithinLimits()
     }
 
     /// Opens a planned file and checks that it is still the one that was planned. Blocks on the disk.

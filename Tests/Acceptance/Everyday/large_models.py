@@ -6,10 +6,9 @@ import struct
 import pytest
 from harness.checks import expect, same
 from harness.commands import Command
-from harness.doors import Gateway, node_door
+from harness.doors import Gateway
 from harness.folders import files_in, write_files
 from harness.homes import QUICK, Home, drop_cache, stored
-from harness.hub_commits import commit, inline
 from harness.manual import extract
 from harness.pairs import await_standby, follow
 from harness.waits import eventually, until
@@ -42,18 +41,6 @@ def test_a_manifest_above_64_mib_is_published_and_pulled(world):
     site, directory = upgraded(world), model(world, 5, 1_400, name_bytes=10_000)
     site("model", "push", "m", directory)
     expect(site.pull("m") == files_in(directory), "the pull gave other files")
-
-
-def test_a_large_manifest_waits_for_the_upgrade(world):
-    """Release 0.2.0 reads two million tensors and dimensions, and may be a member below feature version 5."""
-    site = world.site(serve=["--feature-version-max", "4"])
-    large = model(world, 1, 2_001, dimensions=999)
-    is_refused_at_once(site, large, says="needs feature version 5")
-    site("model", "push", "m", model(world, 1, 2_000, dimensions=999))
-    # A gateway pushes streams, which only the leader can refuse.
-    file = inline("0.safetensors", (large / "0.safetensors").read_bytes())
-    answer = commit(node_door(site).acting(site.token), "m", file, status=None)
-    expect(b"needs feature version 5" in answer.body, answer)
 
 
 def test_a_model_past_a_limit_is_refused_before_its_first_byte(world):

@@ -101,7 +101,7 @@ extension Store {
         let notes = try options.notes()
         var selection = try FileSelection(include: options.include, exclude: options.exclude)
         (selection.followsLinks, selection.allowsCredentials) = (options.followsLinks, options.allowsCredentials)
-        try await checkPart(options, of: name)
+        try checkPart(options, of: name)
         var isStored = options.isStored
         if let version = options.version, try await checkVersion(version, of: name, for: path, selection, cuts: cuts) {
             isStored = true

@@ -105,27 +105,21 @@ extension Store {
     /// The parts that wait for a commit, of one model or of all, in the order in which they were begun.
     public func parts(of name: String? = nil) async throws(HoldfastError) -> [ModelPart] {
         if let name { try NameRules.check(name) }
-        do throws(HoldfastError) {
-            return try await listParts(PartFilter(name: name)).parts.map {
-                ModelPart(
-                    $0.part.name, of: $0.name, files: Int(clamping: $0.part.files), bytes: $0.bytes,
-                    upload: $0.upload.hex, writes: Int(clamping: $0.part.writes))
-            }
-        } catch {
-            guard error.message == Refusal.noPartsYet.message else { throw error }
-            return []
+        return try await listParts(PartFilter(name: name)).parts.map {
+            ModelPart(
+                $0.part.name, of: $0.name, files: Int(clamping: $0.part.files), bytes: $0.bytes,
+                upload: $0.upload.hex, writes: Int(clamping: $0.part.writes))
         }
     }
 
     /// Throws before the first byte if a push with these options cannot become a part.
-    func checkPart(_ options: PushOptions, of name: String) async throws(HoldfastError) {
+    func checkPart(_ options: PushOptions, of name: String) throws(HoldfastError) {
         guard let part = options.part else { return }
         try NameRules.check(name)
         if let refusal = part.refusal { throw HoldfastError(refusal) }
         guard options.version == nil, options.message.isEmpty, options.labels.isEmpty, options.ifLatest == nil else {
             throw HoldfastError(.invalidArgument, "A part has no version, message or labels. Give them to the commit.")
         }
-        _ = try await listParts(PartFilter(name: name, after: .max))
     }
 
     private func commit(
@@ -162,12 +156,7 @@ extension Store {
     private func listParts(_ filter: PartFilter) async throws(HoldfastError) -> PartList {
         var (asked, all) = (filter, PartList(parts: [], hasMore: false))
         while true {
-            let page: PartList
-            do throws(HoldfastError) {
-                page = try await router.call(PartRequests.list, asked, deadline: deadline)
-            } catch {
-                throw error.code == .incompatible ? HoldfastError(Refusal.noPartsYet) : error
-            }
+            let page = try await router.call(PartRequests.list, asked, deadline: deadline)
             (all.parts, all.folder) = (all.parts + page.parts, all.folder ?? page.folder)
             guard page.hasMore, let last = page.parts.last, last.number > asked.after else { return all }
             asked.after = last.number

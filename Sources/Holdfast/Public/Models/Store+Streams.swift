@@ -35,7 +35,7 @@ extension Store {
     ) async throws(HoldfastError) -> PushResult {
         let notes = try options.notes()
         try NameRules.check(name)
-        try await checkPart(options, of: name)
+        try checkPart(options, of: name)
         var taken: ModelVersion?
         if let version = options.version { taken = try await takenVersion(version, of: name) }
         if options.part == nil { try await checkPolicies(of: name, for: files.map(\.path)) }
