@@ -185,7 +185,8 @@ extension FollowerPlan {
     ) {
         if error == nil, readers == .loading { return health.postpone(now: now) }
         var (error, rules) = (error, settings.check)
-        rules.isStrict = rolloutInForce != nil && error != nil
+        // Readers have passed the version before the switch.
+        rules.isStrict = rolloutInForce != nil && error != nil && (health.passedAt != nil || !settings.hasCheck)
         // The new version may have killed them. A worker that is only restarted has three checks to come back.
         if rolloutInForce != nil, error == nil, readers == .ended {
             error = HoldfastError(.preconditionFailed, "All readers that checked this version have ended.")

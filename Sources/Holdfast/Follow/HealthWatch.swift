@@ -7,7 +7,7 @@ struct HealthWatch {
         var interval = Duration.seconds(5)
         var grace = Duration.seconds(30)
         var timeout = Duration.seconds(30)
-        /// After the first pass, one failure is enough.
+        /// The version has passed in a rollout, so one failure is enough.
         var isStrict = false
 
         var lateness: HoldfastError { HoldfastError(.preconditionFailed, "It did not end in time.") }
@@ -39,7 +39,7 @@ struct HealthWatch {
         guard let error else { return (passedAt, failure, failures) = (began, nil, 0) }
         failures += 1
         if error.isOfReader { return failure = error }
-        if settings.isStrict, passedAt != nil {
+        if settings.isStrict {
             return failure = HoldfastError(
                 .preconditionFailed, "The check has passed, and then failed. \(error.message)")
         }
