@@ -197,10 +197,9 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
         """Raises if another save's file waits in place of one that a rank has written to another URL or site."""
         top = f"{name}@/{folder}"
         parts = [part for part in self._parts(name, folder) if part["file"] in files]
-        most = max((part["writes"] for part in parts if part["file"] != _METADATA), default=0)
         for part in parts:
-            # The IDs of other ranks' shards are not known here. One is old if this save has replaced only the others.
-            is_old = part["upload"] in self._leftovers.get(top, ()) and part["writes"] < most
+            # The IDs of other ranks' shards are not known here. One is old if it waited before this save began.
+            is_old = part["upload"] in self._leftovers.get(top, ())
             own = self._claims.get(path := f"{top}/{part['file']}")
             if own.upload != part["upload"] if own else is_old:
                 raise Conflict(f"'{path}' is from another save, so this one was not committed. All ranks must give the "

@@ -252,11 +252,13 @@ def strays():
         system = writer.system()
         writer.system = lambda: system
         return writer
-    Writer(URL).write(0, {"a": b"1" * 99}).write(1, {"b": b"1" * 99})
-    writer = begin().write(0, {"a": b"2" * 99})
-    writer.places |= Writer(f"{URL}0").write(1, {"b": b"2" * 99}).places
-    with raises(holdfast.Conflict, "__1_0.distcp' is from another save"):
-        writer.prepare().commit()
+    Writer(URL).write(1, {"b": b"1" * 99})
+    # In the first round, both shards were written equally often.
+    for _ in range(2):
+        writer = begin().write(0, {"a": b"2" * 99})
+        writer.places |= Writer(f"{URL}0").write(1, {"b": b"2" * 99}).places
+        with raises(holdfast.Conflict, "__1_0.distcp' is from another save"):
+            writer.prepare().commit()
 
     # The coordinator finds another upload than its own, as at a former primary that has come back.
     writer = begin().write(0, {"a": b"2" * 99})
