@@ -236,6 +236,9 @@ def test_a_signed_model_keeps_what_its_signature_covers(world):
     directory = folder(world.path("model"), signed(MODEL | {".git/config": TOKEN}))
     world("model", "push", "m", directory, status=2, says="covers what was left out: '.git'")
     push(world, "m", directory, "--include", "*", "--include", ".git")
+    world("model", "verify", "m", "--signer", public, says="signed by")
+    world("model", "policy", "set", "*", "--withdraw", public)
+    world("model", "verify", "m", "--signer", public, status=2, says="was withdrawn")
 
 
 def cache(world, name, commit, files, listed=None):

@@ -55,15 +55,15 @@ extension Store {
     ///   - signature: nil for the file `model.sig` of the version.
     ///   - signers: empty for those of the model's policies.
     ///   - ignoring: files and directories that need not be signed.
-    /// - Throws: `preconditionFailed` unless one of the signers has signed exactly these files.
+    /// - Throws: `preconditionFailed` unless one of the signers has signed exactly these files, with a key that no
+    ///   policy has withdrawn.
     public func verifySignature(
         of reference: ModelReference, signature: [UInt8]? = nil, signers: [ModelSigner] = [], ignoring: [String] = [],
         progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
         let model = try await model(reference)
-        var policies = PolicyTable()
-        if signers.isEmpty { policies = try await policyTable(of: reference.name) }
-        let trusted = signers.map(\.stored) + policies.signers(of: reference.name)
+        let policies = try await policyTable(of: reference.name)
+        let trusted = signers.isEmpty ? policies.signers(of: reference.name) : signers.map(\.stored)
         guard !trusted.isEmpty else {
             throw HoldfastError(
                 .invalidArgument,
@@ -80,9 +80,9 @@ extension Store {
             try inspection.endorsement(question, marks: try inspection.marks()).mapError { $0.error(of: model.version) }
                 .get()
         }
+        let known = try policies.names(in: signed, of: model.version)
         result.model.signers =
-            try policies.names(in: signed, of: model.version)
-            + signers.filter { signed.signers.contains($0.stored.id) }.map(\.name)
+            signers.isEmpty ? known : signers.filter { signed.signers.contains($0.stored.id) }.map(\.name)
         return result
     }
 
