@@ -261,7 +261,8 @@ extension HubUploads {
                         + "holdfast model delete \(version.reference)")
             }
             for branch in version.aliases {
-                try await author.store.setAlias(branch, of: name, to: twin.version, if: .names(version.version))
+                try await author.store.setAlias(
+                    branch, of: name, to: twin.version, if: .names(version.version), allowIncomplete: true)
             }
         }
         try await author.store.deleteModel(version.reference)

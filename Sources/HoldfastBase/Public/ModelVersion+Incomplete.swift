@@ -11,7 +11,7 @@ extension ModelVersion {
     /// The same for whoever has pushed it.
     package var warningsIfIncomplete: [PushWarning] { incomplete.map { [PushWarning(.incomplete, $0)] } ?? [] }
 
-    /// Throws `preconditionFailed` if it is incomplete.
+    /// Throws `invalidArgument` if it is incomplete.
     package func requireWhole() throws(HoldfastError) {
         if let incomplete { throw HoldfastError(Refusal.isIncomplete(name, version, incomplete)) }
     }

@@ -19,7 +19,8 @@ enum NamedFiles {
         do throws(JSONFault) {
             try scanner.object { (key, scanner) throws(JSONFault) in
                 scanner.skipSpace()
-                guard scanner.next == UInt8(ascii: "[") else { return try scanner.skipValue() }
+                // `_class_name` of a custom pipeline is a list too.
+                guard scanner.next == UInt8(ascii: "["), !key.hasPrefix("_") else { return try scanner.skipValue() }
                 try scanner.array { (scanner) throws(JSONFault) in
                     scanner.skipSpace()
                     guard scanner.next == UInt8(ascii: "\"") else { return try scanner.skipValue() }

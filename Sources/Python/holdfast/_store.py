@@ -181,7 +181,7 @@ class Store:
         With `together`, it first waits until all followers, and at least `expect` of them, have the version's files.
         After `timeout` seconds, else the store's timeout, else ten minutes, it raises Unavailable. The alias
         ALIAS-next then stays. `skip_silent` leaves out silent followers. A version that is `incomplete` raises
-        Conflict, unless you give `allow_incomplete`.
+        InvalidArgument, unless you give `allow_incomplete`.
         """
         options = ["--together"] * together + ["--skip-silent"] * skip_silent + option("expect", expect)
         options += option("timeout", timeout) + option("if", if_version) + ["--allow-incomplete"] * allow_incomplete

@@ -151,13 +151,12 @@ extension Refusal {
         Refusal(.alreadyExists, "\(name)@\(version) is an alias. Choose another name for the version, or leave it out.")
     }
 
-    /// The end of `isIncomplete`.
-    package static let offerOfIncomplete = "Choose another version, or add --allow-incomplete."
-
     /// Nothing deploys an incomplete version unasked.
     package static func isIncomplete(_ name: String, _ version: String, _ finding: String) -> Refusal {
         Refusal(
-            .preconditionFailed, "\(name)@\(version) is incomplete, and may not load. \(finding) \(offerOfIncomplete)")
+            .invalidArgument,
+            "\(name)@\(version) is incomplete, and may not load. \(finding) Choose another version, or add "
+                + "--allow-incomplete.")
     }
 
     /// A version never changes.

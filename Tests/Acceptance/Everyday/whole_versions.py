@@ -64,7 +64,8 @@ FORMATS = {
     "row.distcp": archive() * 2,
 }
 GRAPH = b"\x08\x09\x3a\x15\x2a\x13\x6a\x11\x0a\x08location\x12\x05a.dat"
-PIPELINE = json.dumps({"unet": ["diffusers", "UNet2DConditionModel"], "safety_checker": [None, None]}).encode()
+PIPELINE = json.dumps({"_class_name": ["own", "ModelPipeline"], "unet": ["diffusers", "UNet2DConditionModel"],
+                       "safety_checker": [None, None]}).encode()
 CHECKPOINT = {".metadata": pickle.dumps(["__0_0.distcp", "__2_0.distcp"]), "__0_0.distcp": archive()}
 BIN_INDEX = {"pytorch_model.bin.index.json": index("pytorch_model-00001-of-00001.bin")}
 
@@ -158,7 +159,7 @@ def test_a_hub_upload_goes_on_and_nothing_deploys_it_before_it_is_whole(world):
     upload(SHARDED)
     site("model", "show", "t/m@2", says="incomplete 'model.safetensors' hides the shards")
     for words in (["alias", "set"], ["alias", "set", "--together"], ["rollout", "start"]):
-        site("model", *words, "t/m", "prod", "latest", status=2, says="t/m@2 is incomplete")
+        site("model", *words, "t/m", "prod", "latest", status=64, says="t/m@2 is incomplete")
     eventually("it had refused version 2", lambda: "t/m@2 is incomplete" in site("model", "serving", "--json").text)
     same(files_in(directory / "current"), old, "the follower has")
     upload({}, ("deletedFile", {"path": "model.safetensors"}))
@@ -166,7 +167,7 @@ def test_a_hub_upload_goes_on_and_nothing_deploys_it_before_it_is_whole(world):
     follower.process.terminate()
 
     upload(HALF, branch="prod")
-    site("model", "follow", "t/m@prod", world.path("followed"), "--once", status=2, says="is incomplete")
+    site("model", "follow", "t/m@prod", world.path("followed"), "--once", status=64, says="is incomplete")
     site("model", "follow", "t/m@prod", world.path("followed"), "--once", "--allow-incomplete")
     site("model", "alias", "set", "t/m", "odd", 2, "--allow-incomplete")
 

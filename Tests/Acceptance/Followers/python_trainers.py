@@ -118,7 +118,7 @@ def parts():
         store.push("m", {"a": [5]}, files=cut, keep=1)
     version = store.push("m", {"a": [5]}, files=cut, allow_incomplete=True)
     assert version == store.resolve("m") and "optimizer.pt" in version.incomplete
-    with raises(holdfast.Conflict, "allow_incomplete=True"):
+    with raises(holdfast.InvalidArgument, "allow_incomplete=True"):
         store.set_alias("m", "prod", version)
     store.set_alias("m", "prod", version, allow_incomplete=True)
 

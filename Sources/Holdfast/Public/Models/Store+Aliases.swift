@@ -22,9 +22,9 @@ extension Store {
     /// Makes an alias, or moves it. If `version` is an alias itself, the version that it names now is meant.
     ///
     /// - Returns: the move. If its `previous` equals its `version`, nothing was changed.
-    /// - Throws: `preconditionFailed` if the condition is false, or if the version is `incomplete` and that is not
-    ///   allowed; `notFound` if the version does not exist or is deleted; `alreadyExists` if a version has the name of
-    ///   the alias.
+    /// - Throws: `preconditionFailed` if the condition is false, `invalidArgument` if the version is `incomplete`
+    ///   and that is not allowed, `notFound` if the version does not exist or is deleted, `alreadyExists` if a version
+    ///   has the name of the alias.
     @discardableResult
     public func setAlias(
         _ alias: String, of name: String, to version: String, if condition: ModelAlias.Condition? = nil,
@@ -33,8 +33,9 @@ extension Store {
         do throws(HoldfastError) {
             return try await change(alias, of: name, .set(version), condition)
         } catch {
-            // Only a cluster that has refused in this way can read the other command. An outcome has no details.
-            guard allowIncomplete, error.message.hasSuffix(Refusal.offerOfIncomplete) else { throw error }
+            // This is the only such refusal of a valid command. A cluster that never gives it cannot read the other one.
+            let isValid = Command.alias(AliasChange(name: name, alias: alias, .set(version))).refusal == nil
+            guard allowIncomplete, isValid, error.code == .invalidArgument else { throw error }
             return try await change(alias, of: name, .set(version), condition, allowsIncomplete: true)
         }
     }
