@@ -58,7 +58,7 @@ extension Repository {
         try await forget([id])
         do throws(HoldfastError) {
             let deleted = try await sweep(isDead: catalog.isDead(at: WallClock.milliseconds))
-            return vault.keepsVersions ? 0 : deleted
+            return try await vault.hidesDeletions() ? 0 : deleted
         } catch {
             throw HoldfastError(error.code, "Backup \(id) is forgotten. \(error.message)", details: error.details)
         }

@@ -152,9 +152,6 @@ package final class Vault: Sendable {
         }
     }
 
-    /// Whether the last write has named a version.
-    var keepsVersions: Bool { (store as? S3Store)?.namesVersions ?? false }
-
     /// Whether the last write and the store's settings both say that it keeps what is deleted or overwritten.
     func hidesDeletions() async throws(HoldfastError) -> Bool {
         guard let server = store as? S3Store, server.namesVersions else { return false }

@@ -127,7 +127,8 @@ public struct BackupRepository: Codable, Sendable {
         public var damaged = 0
         /// The ID of a newest backup that has disappeared, although this cluster did not forget it.
         public var vanished: String?
-        /// Why the last try of each kind of work has failed: `backup`, `archive`, `verification`, `cleanup` or `listing`.
+        /// Why the last try of each kind of work has failed: `backup`, `archive`, `verification`, `cleanup`, `listing`
+        /// or `check of the directory`.
         public var failures: [String: String] = [:]
         /// How many drills of this site have passed.
         public var drillsPassed = 0
@@ -137,6 +138,8 @@ public struct BackupRepository: Codable, Sendable {
         public var drillMilliseconds: UInt64?
         /// How many versions the last backup lacks at least; nil unless it is incomplete.
         public var lackingVersions: Int?
+        /// The lifecycle rule of the bucket that deletes objects of the backups, in quotes.
+        public var expiringRule: String?
         package var holdings: [BackupHolding]?
         /// True if the newest backup leaves out every model, and else nil.
         package var isWithoutModels: Bool?

@@ -5,10 +5,11 @@ internal import Synchronization
 
 // What the leader does by itself. The numbers refer to the invariants of `BackupKeeper`.
 extension BackupKeeper {
-    /// Follows a schedule until the task is cancelled. If it is paused, this only marks damaged objects.
+    /// Follows a schedule until the task is cancelled. If it is paused, this only marks damaged objects and watches the place.
     func follow(_ schedule: BackupSchedule, in timeline: Timeline) async {
         await withDiscardingTaskGroup { group in
             group.addTask { [self] in await repeating(every: 1, atMost: 60, markSuspects) }
+            group.addTask { [self] in await watchPlace() }
             if schedule.isPaused { return }
             group.addTask { [self] in
                 await repeating(every: 1, atMost: schedule.everySeconds) { () throws(HoldfastError) in

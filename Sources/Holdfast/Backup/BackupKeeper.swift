@@ -162,6 +162,7 @@ final class BackupKeeper: Sendable {
                     state.standing.take(catalog, of: duty.timeline.owner, state.settings.schedule, foreign: foreign)
                     state.takeRange()
                 }
+                await noteExpiry()
                 return catalog
             }
         }

@@ -169,7 +169,9 @@ extension BackupService {
         if !mayPack, found == nil {
             findings.append("Its backups are never packed, because the cluster has no feature version 4 yet.")
         }
-        let probe = try await vault.probe(beside: other, at: address)
+        let probe = try await vault.probe(beside: other, at: address) { (object) throws(HoldfastError) in
+            if case .directory(let path) = address { try await requireShared(path, object: object, in: vault) }
+        }
         let repository =
             if let found { found } else {
                 try await Repository.create(vault, at: address.description, isPacked: mayPack)
@@ -337,6 +339,12 @@ extension BackupRepository {
             add(
                 .backupFailed, "The last backup in '\(name)' is incomplete, because the cluster lacked parts of models."
             )
+        }
+        if let rule = standing.expiringRule {
+            add(
+                .backupExpiring,
+                "The lifecycle rule \(rule) expires the objects in '\(name)', so its server will delete parts of all "
+                    + "backups. Remove that rule, and then verify them.", "holdfast backup verify")
         }
         if standing.damaged > 0 { add(.backupDamaged, "'\(name)' has damaged backups: \(standing.damaged).") }
         if standing.hasDamagedArchive { add(.backupDamaged, "The archive in '\(name)' has lost some moments.") }

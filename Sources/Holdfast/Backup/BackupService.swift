@@ -57,6 +57,8 @@ final class BackupService: Sendable {
     let naming = Mutex(Naming())
     /// Held while the settings change.
     let changing = ByteBudget(bytes: 1)
+    /// Held while this node looks at a directory for the leader.
+    let looking = ByteBudget(bytes: 1)
     private let refreshing = ByteBudget(bytes: 1)
     private let entries = Mutex<[String: Entry]>([:])
     private let hasRefreshed = Atomic(false)

@@ -233,6 +233,12 @@ extension BucketService {
         if let name = keeper.unrecordedDeletions.first, found.isEmpty {
             add(.bucketGrowing, Self.warning(unrecorded: name), "holdfast model undelete \(name)")
         }
+        if let rule = state.withLock({ $0.expiringRule }) {
+            add(
+                .bucketExpiring,
+                "The lifecycle rule \(rule) expires the objects in the bucket, so its server will delete models. Remove "
+                    + "that rule, and then check the bucket.", "holdfast bucket check")
+        }
         if record.doubted > 0 {
             add(
                 .bucketDamaged,

@@ -1,5 +1,6 @@
 internal import ChunkReplication
 internal import NIOCore
+internal import ObjectStores
 internal import ReplicaCore
 internal import Storage
 internal import Synchronization
@@ -34,6 +35,8 @@ final class BucketService: Sendable {
         var sweepFailure: String?
         /// Why it cannot update the records.
         var recordingFailure: String?
+        /// The lifecycle rule that deletes the bucket's objects.
+        var expiringRule: String?
         var listing: Listing?
     }
 
@@ -69,6 +72,7 @@ final class BucketService: Sendable {
             group.addTask { await self.keeper.run() }
             group.addTask { await self.keepBringingBack() }
             group.addTask { await self.handOverWhileCutOff() }
+            group.addTask { await self.watchExpiry() }
             group.addTask { while await self.node.sleeps(.seconds(1)) { self.jobs.review(leads: self.node.leads) } }
             await keepLinked()
         }
@@ -118,6 +122,24 @@ final class BucketService: Sendable {
             guard .now() < deadline, await node.sleeps(.milliseconds(10)) else { return false }
         }
         return node.state.bucket?.listedAt != 0
+    }
+
+    /// Notices a lifecycle rule that somebody has added since `bucket set`. The leader reads its hold all the time, and
+    /// the server's answers announce such a rule.
+    private func watchExpiry() async {
+        while await node.sleeps(.seconds(5)) {
+            guard let record = node.state.bucket, node.leads else {
+                state.withLock { $0.expiringRule = nil }
+                continue
+            }
+            do {
+                let store = try await link.opened(record)?.vault.store as? S3Store
+                let rule = try await store?.expiringRule(isSuspected: state.withLock { $0.expiringRule != nil })
+                state.withLock { $0.expiringRule = rule }
+            } catch {
+                node.log(.debug, "The leader could not read the rules of the bucket.", ["reason": "\(error)"])
+            }
+        }
     }
 
     /// Gives the leadership to a voter that reaches the bucket, while this node does not.

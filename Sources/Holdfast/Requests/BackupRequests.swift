@@ -35,6 +35,8 @@ enum BackupRequests {
         "backup.secrets", BackupName.self, answers: SecretsAnswer.self, for: .either([.members, .otherSite]))
     /// Fetch the secrets of this repository, and see whether you can reach it.
     static let visit = Request("backup.visit", RepositoryVisit.self, answers: Nothing.self, for: .members)
+    /// Do you see this file in this directory? It needs feature version 6.
+    static let look = Request("backup.look", DirectoryLook.self, answers: DirectorySight.self, for: .members)
 
     static var handlers: [Handler] {
         [
@@ -102,6 +104,9 @@ enum BackupRequests {
             .task(visit) { (asked, call) async throws(HoldfastError) in
                 try await call.parts.backups.visit(asked, deadline: call.deadline)
                 return Nothing()
+            },
+            .task(look) { (asked, call) async throws(HoldfastError) in
+                try await call.parts.backups.look(asked, deadline: call.deadline)
             },
         ]
     }

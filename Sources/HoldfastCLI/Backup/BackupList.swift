@@ -175,6 +175,10 @@ extension BackupRepository {
         var lines = standing.failures.sorted { $0.key < $1.key }.map {
             "WARNING: The last \($0.key) has failed. \($0.value)"
         }
+        if let rule = standing.expiringRule {
+            lines.append(
+                "WARNING: The lifecycle rule \(rule) of the bucket will delete parts of all backups. Remove it.")
+        }
         if standing.hasDamagedArchive {
             lines.append("WARNING: The last check found that the archive has lost some moments.")
         }

@@ -327,6 +327,7 @@ MESSAGES = [
     named("backup.nodes"),
     named("backup.node"),
     named("backup.secrets", id=UPLOAD.hex()),
+    named("backup.look", path="/proc/hostile", object="repository", content="YQ=="),
     named("backup.visit", repository="hostile", index=1),
     named("bucket.status"),
     # A folder is no bucket.

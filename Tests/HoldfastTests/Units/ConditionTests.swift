@@ -69,7 +69,8 @@ import Transport
             "open-files-high",
             "token-ending", "short-token-ending", "automation-paused",
             "bucket-unavailable", "bucket-damaged", "bucket-read-only", "bucket-leaving", "bucket-shared",
-            "bucket-not-held", "bucket-growing", "followers-failing", "followers-lagging", "rollout-failed",
+            "backup-expiring", "bucket-expiring", "bucket-not-held", "bucket-growing", "followers-failing",
+            "followers-lagging", "rollout-failed",
         ]
         let expected = Set(ConditionFacts.Kind.allCases.map(\.rawValue)).subtracting(passedOn)
         #expect(Set(found.map(\.id)) == expected)

@@ -27,7 +27,8 @@ import Testing
         let names = RequestTable.handlers.filter { $0.access == .members }.map(\.name)
         #expect(
             Set(names) == [
-                "backup.node", "backup.visit", "bucket.node", "bucket.visit", "cluster.forgetProgress", "cluster.move",
+                "backup.look", "backup.node", "backup.visit", "bucket.node", "bucket.visit", "cluster.forgetProgress",
+                "cluster.move",
                 "node.address", "node.compare", "node.copies", "node.differs", "node.events",
                 "node.feedHash", "node.forgetOrphans", "node.leaving",
                 "node.look", "node.needs", "node.position", "node.probe", "node.reaches", "node.seal", "node.vitals",
@@ -277,6 +278,8 @@ import Testing
             try same(BackupRequests.nodes, "{}", #"{"nodes":{"1":{"listen":"h:1"}},"time":1}"#),
             try same(BackupRequests.node, "{}", #"{"settings":{"listen":"h:1"}}"#),
             try same(BackupRequests.secrets, #"{"id":"ab"}"#, #"{"location":\#(location)}"#),
+            try same(
+                BackupRequests.look, #"{"content":"YQ==","object":"repository","path":"/b"}"#, #"{"trouble":"t"}"#),
             try same(BackupRequests.visit, #"{"index":1,"repository":"main"}"#, "{}"),
         ]
     }

@@ -57,11 +57,13 @@ struct ConditionFacts: Sendable {
         case backupUnproven = "backup-unproven"
         case backupFailed = "backup-failed"
         case backupDamaged = "backup-damaged"
+        case backupExpiring = "backup-expiring"
         case backupStopped = "backup-stopped"
         case archiveBehind = "archive-behind"
         case archiveGap = "archive-gap"
         case bucketUnavailable = "bucket-unavailable"
         case bucketDamaged = "bucket-damaged"
+        case bucketExpiring = "bucket-expiring"
         case bucketReadOnly = "bucket-read-only"
         case bucketLeaving = "bucket-leaving"
         case bucketShared = "bucket-shared"
@@ -77,7 +79,8 @@ struct ConditionFacts: Sendable {
             case .renewalFailed, .followersFailing, .followersLagging, .rolloutFailed: .warning
             case .automationPaused, .sitePaused, .standbyLagging, .backupMissing: .warning
             case .bucketLeaving: .info
-            case .bucketUnavailable: .critical
+            case .bucketUnavailable, .bucketExpiring: .critical
+            case .backupExpiring: .warning
             case .bucketDamaged, .bucketReadOnly, .bucketShared, .bucketNotHeld, .bucketGrowing: .warning
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced, .linkBroken, .versionLost:
