@@ -215,7 +215,7 @@ final class Member: Sendable {
         let secretsFile = SecretsFile(path: stores.directory.layout.backupSecrets)
         let link = BucketLink(secretsFile: secretsFile, logger: logger)
         chunks = NodeChunks(
-            store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers, state: state),
+            store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers),
             options: ChunkOptions(
                 configuration, space, in: stores.directory, state, peers, link, threads: loops.bulk.all.count),
             logger: logger)

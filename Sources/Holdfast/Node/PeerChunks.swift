@@ -6,7 +6,6 @@ internal import ReplicaCore
 /// The other members as the chunk plane sees them.
 struct PeerChunks: PeerPlane {
     let peers: Peers
-    let state: MemberState
 
     func ask(
         _ node: NodeID, _ request: ChunkRequest, deadline: NIODeadline

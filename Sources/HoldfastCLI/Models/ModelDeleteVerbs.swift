@@ -102,8 +102,6 @@ struct ModelUndelete: AsyncParsableCommand {
                 let found = try await store.resolve(ModelReference(parsing: "\(name)@\(version)"))
                 if try await !store.copies(of: found).isAvailable { lost.withLock { _ = $0.insert(version) } }
             }
-        } catch let error as HoldfastError where error.code == .incompatible {
-            return nil
         } catch {
             StandardError.text("WARNING: Nobody has checked that the bytes are still there. \(error)")
             return nil
