@@ -148,17 +148,22 @@ extension GlobalOptions {
         var configuration = try configuration(opening: place, creating: creating)
         if let tokens { configuration.tokens = tokens }
         let logger = try logger(default: .error)
-        let node = try await place.open(configuration, logger: logger)
+        // With --json, an error must be all that standard error has. So the news waits for the outcome.
+        let made = json && creating ? place.absentStore : nil
+        let node = try await place.open(configuration, logger: logger, isQuiet: json)
         do {
             let result = try await observing(node.store, body)
             await SiteNote.take(from: node.store)
             await refreshLogin(using: configuration.tokens, at: node.store, logger: logger)
             await node.stop()
+            if let made { Place.announce(made) }
             return result
         } catch {
             await SiteNote.take(from: node.store)
             await node.stop()
-            throw error
+            guard let made, var failure = error as? HoldfastError else { throw error }
+            failure.details["newStore"] = made
+            throw failure
         }
     }
 }

@@ -39,12 +39,13 @@ enum Place: Equatable {
     }
 
     /// Starts a node on the place. A directory that cannot be opened ends the program with status 1.
-    func open(_ configuration: NodeConfiguration, logger: Logger) async throws -> HoldfastNode {
+    /// Unless it `isQuiet`, it says so if it makes a store.
+    func open(_ configuration: NodeConfiguration, logger: Logger, isQuiet: Bool = false) async throws -> HoldfastNode {
         do throws(HoldfastError) {
             let node = try HoldfastNode(configuration, logger: logger)
             let absent = absentStore
             try await node.start()
-            if let absent, configuration.createsStore { StandardError.line("Made a new store in \(absent)") }
+            if let absent, configuration.createsStore, !isQuiet { Self.announce(absent) }
             return node
         } catch {
             guard case .local = self, error.code != .invalidArgument else { throw error }
@@ -53,10 +54,13 @@ enum Place: Equatable {
     }
 
     /// The absolute path of a directory that holds no store yet.
-    private var absentStore: String? {
+    var absentStore: String? {
         guard case .local(let directory) = self, !TypedPath.exists(directory + "/identity") else { return nil }
         return URL(fileURLWithPath: directory).absoluteURL.path
     }
+
+    /// Tells the user where a new store is.
+    static func announce(_ store: String) { StandardError.line("Made a new store in \(store)") }
 
     private static func directory(_ path: String) throws(Failure) -> String {
         guard !path.isEmpty else { throw .usage("--local needs the path of a directory.") }

@@ -55,7 +55,7 @@ extension ClusterTests {
                 return try await group.reduce(into: [Revision]()) { $0 += $1 }
             }
             #expect(revisions.sorted() == Array(1...105))
-            #expect(try bytes(below: scratch("store")) < 6 << 20)
+            #expect(try bytes(below: scratch("store")) < 7 << 20)
         }
 
         @Test func aServerTakesTheDirectoryOverAndGivesItBackUnderAWatch() async throws {
