@@ -5,6 +5,7 @@ import struct
 
 from harness.checks import expect, same
 from harness.conditions import condition
+from harness.libraries import INTERPOSER, compiled
 from harness.node import stop
 from harness.pairs import await_standby, follow
 from harness.sites import Local, Site
@@ -93,8 +94,9 @@ def test_a_compaction_asks_only_beyond_the_archive(world):
 def history_after(world, days, directory):
     """How many values of a key are left after two reads of a directory, so many days from now."""
     (world.work / "clock").write_bytes(struct.pack("<qq", days * DAY * 10**9, 0))
+    later = {"LD_PRELOAD": str(compiled(INTERPOSER, world.work)), "HOLDFAST_INTERPOSER": str(world.work)}
     for _ in range(2):
-        world("model", "list", "--local", directory, HOLDFAST_INTERPOSER=str(world.work))
+        world("model", "list", "--local", directory, **later)
     return len(world.json("key", "history", "key", "--local", directory)["changes"])
 
 

@@ -83,13 +83,13 @@ private struct OrphanedWrites {
 }
 
 extension Router {
-    /// Another router to the same nodes, which the caller closes; nil for a node's own router.
+    /// Another client's router to the same nodes, which the caller closes; nil for a node's own router.
     fileprivate func apart() -> Router? {
         let (names, history, makeTarget) = state.withLock { ($0.targets.map(\.name), $0.history, $0.makeTarget) }
         let endpoints = names.compactMap { Endpoint($0) }
-        guard let makeTarget, !endpoints.isEmpty else { return nil }
+        guard learns, let makeTarget, !endpoints.isEmpty else { return nil }
         let targets = endpoints.map { makeTarget($0, history) }
-        let router = Router(targets, learns: false, logger: logger, history: history, makeTarget: makeTarget)
+        let router = Router(targets, learns: true, logger: logger, history: history, makeTarget: makeTarget)
         return Router(router, actingAs: credential)
     }
 }
