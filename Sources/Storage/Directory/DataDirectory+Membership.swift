@@ -26,6 +26,7 @@ extension DataDirectory {
         do {
             try FileTree.replace(layout.address, with: Self.text(address: address).bytes)
         } catch {
+            if error.isNoSpace, try StartRoom(layout).spend() { return try record(address: address) }
             throw DirectoryError(error, doing: "record the node's address")
         }
     }
