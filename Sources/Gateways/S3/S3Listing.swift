@@ -46,7 +46,7 @@ struct S3Listing: Sendable {
         // A prefix that ends in a word means that word only, so `m@1` does not list `m@10`.
         let key = S3Key(prefix) ?? S3Key(prefix + "/")
         var store = caller.lister
-        if let key { store = try await caller.reader(of: key.name, in: catalog) }
+        if let key { store = try await caller.reader(of: HubUploads.name(of: key.name), in: catalog) }
         if let key, !key.word.isEmpty {
             guard let version = try await key.version(in: catalog, as: store) else {
                 throw try await refusal(ofAbsent: key, catalog, store)
