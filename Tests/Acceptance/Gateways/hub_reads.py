@@ -232,12 +232,12 @@ def test_a_pushed_model_says_what_it_is_for(world):
              "empty": (b"", causal, guessed), "noise": (b"\xff\0---", b"[", (None, None, []))}
     door = node_door(world.site())
     for name, (card, configuration, (task, library, tags)) in cases.items():
-        commit_to(door, name, inline("README.md", card), inline("config.json", configuration))
-        info = door.get(f"/api/models/{name}").json
+        commit_to(door, f"org/{name}", inline("README.md", card), inline("config.json", configuration))
+        info = door.get(f"/api/models/org/{name}").json
         same((info.get("pipeline_tag"), info.get("library_name"), set(info["tags"])),
              (task, library, {task, library, *tags} - {None}), f"the card '{name}'")
     same([model["id"] for model in door.get("/api/models?pipeline_tag=fill-mask").json],
-         ["half", "plain", "quoted", "windows"], "the models for a task")
+         ["org/half", "org/plain", "org/quoted", "org/windows"], "the models for a task")
 
 
 def test_a_class_for_sound_or_images_is_not_taken_for_one_for_text(world):
@@ -248,8 +248,8 @@ def test_a_class_for_sound_or_images_is_not_taken_for_one_for_text(world):
              "WhisperForConditionalGeneration": "automatic-speech-recognition", "BertForMultipleChoice": None}
     for name, task in tasks.items():
         more = ', "num_channels": [3]' if name == "ViTModel" else ', "limits": [NaN, -Infinity]'
-        commit_to(door, name, card, inline("config.json", f'{{"architectures": ["{name}"]{more}}}'.encode()))
-        same(door.get(f"/api/models/{name}").json.get("pipeline_tag"), task, f"the task of {name} is")
+        commit_to(door, f"org/{name}", card, inline("config.json", f'{{"architectures": ["{name}"]{more}}}'.encode()))
+        same(door.get(f"/api/models/org/{name}").json.get("pipeline_tag"), task, f"the task of {name} is")
 
 
 def test_no_guess_replaces_the_task_of_a_long_or_unusual_card(world):
@@ -260,16 +260,16 @@ def test_no_guess_replaces_the_task_of_a_long_or_unusual_card(world):
             (f"model-index:\n{result * 4200}{stated}", "utf-8", None), ("pipeline_tag: *lost\n", "utf-8", None),
             (f"x: &x\n  {stated}<<: *x\n", "utf-8", "fill-mask"),
             ("language: de\ndatasets: [x]\n", "utf-8", "text-generation")]):
-        commit_to(door, f"m{number}", config, inline("README.md", f"---\n{matter}---\n".encode(encoding)))
-        same(door.get(f"/api/models/m{number}").json.get("pipeline_tag"), task, f"the task of card {number} is")
-    same([each["id"] for each in door.get("/api/models?filter=de&filter=dataset:x").json], ["m5"], "the tags find")
+        commit_to(door, f"org/m{number}", config, inline("README.md", f"---\n{matter}---\n".encode(encoding)))
+        same(door.get(f"/api/models/org/m{number}").json.get("pipeline_tag"), task, f"the task of card {number} is")
+    same([each["id"] for each in door.get("/api/models?filter=de&filter=dataset:x").json], ["org/m5"], "the tags find")
 
 
 def test_a_card_is_read_and_checked_as_yaml(world):
     door = node_door(world.site())
     card = f"""---\nx: &x {'x' * 300_000}\ndatasets: [{'*x, ' * 999}]\ntags: ["fran\\xE7ais", 'it''s']\n---\n"""
-    commit_to(door, "m", inline("README.md", card.encode()))
-    same(door.get("/api/models/m").json["tags"], ["français", "it's"], "the tags are")
+    commit_to(door, "org/m", inline("README.md", card.encode()))
+    same(door.get("/api/models/org/m").json["tags"], ["français", "it's"], "the tags are")
     door.request("POST", "/api/validate-yaml", {"content": card})
     for matter, reason in [("a: b\ntags: [a, b", "not valid YAML"), ("model-index: [a]", "model-index")]:
         answer = door.request("POST", "/api/validate-yaml", {"content": f"---\n{matter}\n---\n"}, status=400)
