@@ -10,7 +10,7 @@ from harness.checks import expect
 from . import samples
 
 # These fields are not stored: the program counts them when it has time, or has seen them since its start.
-IGNORED = {"ownBytes", "standing"}
+IGNORED = {"copies", "ownBytes", "standing"}
 # One node can answer these questions by itself.
 OF_EACH_NODE = ("key list", "key history config/mode", "model list", "model alias list", "model log tiny")
 

@@ -263,7 +263,8 @@ def rollout(world, recorded):
     same(client.json("model", "rollout", "status", "team/m", "prod")["state"], "running", "the rollout is")
     with contextlib.ExitStack() as running:
         for name in recorded["followers"]:
-            running.enter_context(client.running("model", "follow", "team/m@prod", name, "--exec", "true"))
+            running.enter_context(
+                client.running("model", "follow", "team/m@prod", name, "--group", name, "--exec", "true"))
         client("model", "rollout", "status", "team/m", "prod", 2, "--wait")
         for name in recorded["followers"]:
             current = world.work / name / "current"

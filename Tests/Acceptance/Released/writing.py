@@ -280,7 +280,9 @@ def rollout(world):
     load = f'test "$HOLDFAST_MODEL_VERSION" = 1 || {{ touch {loading}; while test -e {loading}; do sleep 0.1; done; }}'
     with contextlib.ExitStack() as running:
         for name in names:
-            running.enter_context(client.running("model", "follow", "team/m@prod", name, "--exec", load))
+            # A copy of a directory is another follower. Its group gives it the same turn.
+            running.enter_context(
+                client.running("model", "follow", "team/m@prod", name, "--group", name, "--exec", load))
         eventually("both followers were current", lambda: [
             each["isBehind"] for each in client.json("model", "serving")["followers"]] == [False, False])
         starter = client.begin("model", "rollout", "start", "team/m", "prod", 2, "--at-once", 1, "--soak", 0)
