@@ -150,15 +150,6 @@ extension BackupService {
         }) {
             throw HoldfastError(.alreadyExists, "The cluster has this repository already. Add --name \(twin.key).")
         }
-        // A node of an earlier release would stop all its work on backups at such a repository.
-        if case .s3(let bucket) = address, bucket.style != nil || (vault.store as? S3Store)?.renewsCredentials == true,
-            node.state.featureVersion < FeatureVersion.fourth
-        {
-            throw HoldfastError(
-                .incompatible,
-                "style= and renewed credentials need feature version \(FeatureVersion.fourth). Upgrade all nodes first."
-            )
-        }
         let mayPack = node.state.featureVersion >= FeatureVersion.fourth
         if !mayPack, try await found?.isPacked == true {
             throw HoldfastError(
