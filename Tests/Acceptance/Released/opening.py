@@ -8,7 +8,6 @@ from harness.waits import eventually
 
 from . import contents, doors
 from .buckets import Bucket, await_stored, evict, make_original
-from .fixed_world import KEEP_EVERYTHING
 from .samples import Writer, hashes, model, part, read_files
 
 
@@ -43,7 +42,7 @@ def local(world, recorded):
     """A local store is whole. Its present values also stay when the usual settings remove the old ones."""
     with world.held_open("store") as store:
         contents.compare(store, recorded)
-    usual = store.changed(**dict.fromkeys(KEEP_EVERYTHING, ""))
+    usual = store.changed(HOLDFAST_HISTORY_MILLISECONDS="1d", HOLDFAST_AUDIT_MILLISECONDS="366d")
     # A command removes what has expired when it ends.
     usual("key", "list")
     present = {question: recorded["answers"][question] for question in ("key list", "model list", "model log tiny")}
