@@ -22,6 +22,8 @@ from harness.sites import Site
 from harness.small_models import gpt2
 from harness.waits import eventually
 
+from .s3_door import latest_folder
+
 MIB = 1 << 20
 # More than a gateway reads ahead and two sockets hold.
 LARGE_BYTES = 48 * MIB
@@ -205,7 +207,7 @@ def test_an_upload_outlives_a_failover_and_a_recovery(world):
         change = by_hash(path, files[path])
         eventually("the commit was taken",
                    lambda change=change: commit(door, "org/model", change, status=None).status == 200)
-        serves(door, "org/model", "latest", files)
+        serves(door, "org/model", latest_folder(door, "org/model").strip("/").split("@")[1], files)
 
 
 @pytest.mark.parametrize("how", ["recovery", "image", "image and writes"])
