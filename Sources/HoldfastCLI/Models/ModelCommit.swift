@@ -13,8 +13,8 @@ struct ModelCommit: AsyncParsableCommand {
             parts are from two attempts, or if their files do not make a whole model.
 
             Example:
-              holdfast model push team/run ./shard --folder step-100 --part 0 --attempt job-7
-              holdfast model commit team/run --folder step-100 --parts 1 --attempt job-7
+              holdfast model push team/run ./shard --folder step-100 --part 0 --attempt j7
+              holdfast model commit team/run --folder step-100 --parts 1 --attempt j7
             """)
 
     @OptionGroup
