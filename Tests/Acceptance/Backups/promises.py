@@ -74,6 +74,7 @@ def test_a_directory_must_be_the_same_for_all_members(world: World) -> None:
     for node, directory in zip(site.nodes, (shared, shared, own), strict=True):
         restart_in(site, node, directory)
     site("cluster", "status", "--wait", "ready")
+    eventually("the feature version rose", lambda: site.metric(site.leader(), "feature_version") >= 6)
     site("backup", "init", url, "--paused", status=2, says="does not share the directory")
     same([path for top in (shared, own) for path in top.rglob("*") if path.is_file()], [], "the files are")
 
