@@ -30,7 +30,8 @@ struct YAMLDocument: Sendable {
     /// - Parameter firstLine: the number that the first line has in messages.
     init(_ text: ArraySlice<UInt8>, firstLine: Int) throws(Fault) {
         // libyaml compares each of these directives with all others.
-        guard text.ranges(of: "%TAG".utf8).count <= Limits.yamlDepthMax else {
+        let directives = text.indices.count { text[$0] == UInt8(ascii: "%") && text[$0...].starts(with: "%TAG".utf8) }
+        guard directives <= Limits.yamlDepthMax else {
             throw Fault(reason: "it has too many %TAG directives")
         }
         try text.withUnsafeBufferPointer { (bytes) throws(Fault) in
