@@ -171,7 +171,8 @@ def sites(world):
         warnings = " ".join(world.run.json("node", "upgrade", "--data", name)["warnings"])
         wanted = [*FREED, "org/named@latest", "second site" if name.startswith("east") else "no longer follows"]
         expect(all(each in warnings for each in wanted), f"{name} says {warnings}")
-        store = world.local(name)
+        # With these settings, each copy would store its times in a revision of its own.
+        store = world.local(name).changed(**dict.fromkeys(KEEP_EVERYTHING, ""))
         is_whole(store, recorded)
         orphans = store.lines("site", "orphans", "list")
         expect(includes(orphans, recorded["orphans"] if name.startswith("west") else []), f"{name} has {orphans}")
