@@ -128,12 +128,20 @@ public struct Upstream: Sendable, CustomStringConvertible {
         // A data set may have a name that no model can have.
         let model = Names.isModel(name) ? name : organisation + "/m"
         guard Names.isModel(model) else { return }
-        let isOurs = try await store.organisationWasPushed(of: model)
+        var isOurs = try await store.organisationWasPushed(of: model)
+        // `HfFileSystem` first takes NAME/folder for a model. Only the exact spelling counts, so `qwen` spares `Qwen/*`.
+        if isOurs == false, Names.isModel(String(organisation)) {
+            do throws(HoldfastError) {
+                isOurs = try await store.home(of: String(organisation)).pushed.contains(String(organisation))
+            } catch {
+                guard error.code == .permissionDenied else { throw error }
+            }
+        }
         guard isOurs ?? !ifHidden else { return }
         let reason =
             isOurs == nil
             ? "its own token may not pull that name."
-            : "\(organisation) has pushed models here. If the upstream's \(organisation) can be trusted, start the "
+            : "\(organisation) is a name of models that were pushed here. If the upstream's \(organisation) can be trusted, start the "
                 + "gateway with: --upstream-allow '\(organisation)/*'. To go on fetching all else, add: --upstream-allow '*'"
         throw HoldfastError(
             .notFound, "This gateway does not fetch \(name), because \(reason)",

@@ -124,6 +124,8 @@ def test_an_organisation_with_a_pushed_model_stays_at_home(world):
     token = new_token(store, "ci", "publisher")
     door = Gateway(store, "--upstream", hub.url, "--upstream-allow", "*,a*,*/v2", is_open=False).acting(token)
     store("model", "delete", "Acme/v1@1", "--force")
+    store.publish("plain@1")
+    door.get("/api/models/plain/folder", status=404)
     for path in ("/api/models/acme/v2", "/ACME/V2/resolve/main/config.json", "/api/datasets/acme/rows"):
         expect(b"--upstream-allow 'acme/*'" in door.get(path, status=404).body.lower(), f"{path} names no way")
     same(hub.seen, [], "the upstream has seen")
