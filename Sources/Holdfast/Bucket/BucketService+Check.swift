@@ -166,7 +166,11 @@ extension BucketService {
         check.badObjects = max(check.badObjects, UInt64(lost.count))
         check.findings = lost.map { "WARNING: \($0) cannot be pulled now. The nodes and the bucket lack parts of it." }
         if !hasKey {
-            check.findings?.append("WARNING: This cluster lacks the key, so it has not looked at the bucket.")
+            let text = "This cluster lacks the key, so it has not looked at the bucket."
+            guard !lost.isEmpty else {
+                throw HoldfastError(.preconditionFailed, text + " Give it the key: holdfast bucket set URL --key FILE")
+            }
+            check.findings?.append("WARNING: " + text)
         }
         return check
     }
