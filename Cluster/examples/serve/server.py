@@ -56,10 +56,9 @@ class Engine:
         return [float(number) for number in mean / np.linalg.norm(mean)]
 
 
-def check(model: holdfast.Model) -> None:
+def check(tried: Engine) -> None:
     """Raises unless sentences of one meaning lie closer together than others. A rollout is then undone."""
-    used = engine if "engine" in globals() and engine.model.root == model.root else Engine(model)
-    cat, kitten, tax = map(used.embed, ["A cat sleeps.", "Kittens take naps", "A tax is due."])
+    cat, kitten, tax = map(tried.embed, ["A cat sleeps.", "Kittens take naps", "A tax is due."])
     if np.dot(cat, kitten) - np.dot(cat, tax) < 0.2:
         raise ValueError("It cannot tell a kitten from a tax.")
 
@@ -70,23 +69,29 @@ engine: Engine
 refused: dict[str, str] | None = None
 
 
-def load_next(models: Iterator[holdfast.Model]) -> bool:
-    """Waits for a version that works, and serves it. Until then, the version before it goes on answering."""
-    global engine, refused
+def working(models: Iterator[holdfast.Model]) -> Iterator[Engine]:
+    """Loads each version, and leaves out the broken ones."""
+    global refused
     for model in models:
         try:
-            engine, refused = Engine(model), None
+            yield Engine(model)
         except Exception as error:  # onnxruntime's errors have no narrower class in common.
             refused = {"version": model.version, "error": str(error)}
             logging.error("Version %s is broken, so it is not served. Roll it back. %s", model.version, error)
-        else:
-            logging.info("Version %s is served.", model.version)
-            return True
-    return False
 
 
-def keep_loading(models: Iterator[holdfast.Model]) -> None:
-    while load_next(models):
+def load_next(engines: Iterator[Engine]) -> bool:
+    """Waits for a version that works, and serves it. Until then, the version before it goes on answering."""
+    global engine, refused
+    if (loaded := next(engines, None)) is None:
+        return False
+    engine, refused = loaded, None
+    logging.info("Version %s is served.", engine.model.version)
+    return True
+
+
+def keep_loading(engines: Iterator[Engine]) -> None:
+    while load_next(engines):
         pass
 
 
@@ -133,12 +138,12 @@ def main() -> None:
     options = parser.parse_args()
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     try:
-        models = holdfast.connect().follow(
-            options.reference, options.directory, check=check if options.check else None)
-        load_next(models)  # The port opens only when there is a model.
+        store, place = holdfast.connect(), (options.reference, options.directory)
+        engines = store.follow(*place, load=Engine, check=check) if options.check else working(store.follow(*place))
+        load_next(engines)  # The port opens only when there is a model.
     except holdfast.Error as error:
         sys.exit(str(error))
-    threading.Thread(target=keep_loading, args=[models], daemon=True).start()
+    threading.Thread(target=keep_loading, args=[engines], daemon=True).start()
     waitress.serve(app, listen=options.listen)
 
 

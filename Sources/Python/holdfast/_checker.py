@@ -1,7 +1,7 @@
-"""Runs a caller's check for the versions of a followed directory, and tells the follower what it has found.
+"""Loads and checks the versions of a followed directory for a caller, and tells the follower what it has found.
 
-The checker locks a file of its own in the directory. The follower asks all such readers before it accepts a version,
-and again every few seconds. Docs/Reference/DataFormat.md has the files.
+The checker locks a file of its own in the directory. The follower asks all such readers before it switches to a
+version, and again every few seconds. Docs/Reference/DataFormat.md has the files.
 """
 
 from __future__ import annotations
@@ -14,13 +14,27 @@ import threading
 import uuid
 import weakref
 from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from ._child import Document
-from ._errors import PermissionDenied, log
+from ._errors import InvalidArgument, PermissionDenied, log
 from ._model import Hold, Model
 
-Check = Callable[[Model], object]
 _checkers: weakref.WeakSet[Checker] = weakref.WeakSet()
+
+
+class Trial(NamedTuple):
+    """The caller's functions. `check` gets what `load` has returned, or the Model if there is no `load`."""
+
+    load: Callable[[Model], object] | None
+    check: Callable[[Any], object] | None
+
+
+class Loaded(NamedTuple):
+    """What the caller gets for a version. `model` keeps the version's files on disk."""
+
+    model: Model
+    value: Any
 
 
 def _identity(version: Document) -> tuple[str, str]:
@@ -30,31 +44,43 @@ def _identity(version: Document) -> tuple[str, str]:
 class Checker:
     """Each check has a thread of its own, so one that hangs does not hold up the rollback from its version."""
 
-    def __init__(self, home: str, own: str, check: Check, on_pass: Callable[[], None]) -> None:
-        self._home, self._own, self._check, self._on_pass = home, own, check, on_pass
+    def __init__(self, home: str, own: str, trial: Trial, on_pass: Callable[[], None]) -> None:
+        self._home, self._own, self._trial, self._on_pass = home, own, trial, on_pass
         self._path = f"{own}/checkers/{uuid.uuid4().hex}"
         self._lock = threading.Lock()
         self._descriptor, self._is_closed = -1, False
         self._question: Document = {}
         self._answer: Document = {}
-        self._running: set[tuple[str, str]] = set()
+        self._running: list[tuple[str, str]] = []
         # Whether a version has passed once. Only the version in force and the one in question are kept.
         self._passed: dict[tuple[str, str], bool] = {}
+        self._loaded: dict[tuple[str, str], Loaded] = {}
+        # The follower asks again about a version that was refused. The reason is kept, to spare a second load.
+        self._refusals: dict[tuple[str, str], str] = {}
+        self._in_force: tuple[str, str] | None = None
         _checkers.add(self)
         self._is_registered()
 
     def has_passed(self, version: Document) -> bool:
         return self._passed.get(_identity(version), False)
 
+    def loaded(self, version: Document) -> Loaded | None:
+        """What `load` has made of a version; None if there is no `load`."""
+        return self._loaded.get(_identity(version))
+
     def inherit(self, parent: Checker) -> None:
         """After a fork: what has passed in the parent needs no first check here. Its lock may be held for good."""
         self._passed = {identity: True for identity, passed in parent._passed.items() if passed}
+        self._loaded, self._refusals = dict(parent._loaded), dict(parent._refusals)
 
     def look(self, current: Document | None) -> None:
         """Begins the checks that are due: for a new question, and for a version accepted without this reader."""
         with self._lock:
             if self._is_closed or not self._is_registered():
                 return
+            if current:
+                self._in_force = _identity(current)
+                self._refusals.pop(self._in_force, None)
             with contextlib.suppress(OSError, ValueError), open(f"{self._own}/question", "rb") as file:
                 question = json.load(file)
                 if question["id"] != self._question.get("id") and _identity(question) not in self._running:
@@ -62,12 +88,13 @@ class Checker:
                     self._begin({**question, "path": os.path.realpath(os.path.join(self._home, question["path"]))})
             if current and _identity(current) not in {*self._passed, *self._running}:
                 self._begin(current)
-            kept = [_identity(each) for each in (current, self._question) if each]
+            kept = [self._in_force, _identity(self._question) if self._question else None]
             self._passed = {identity: passed for identity, passed in self._passed.items() if identity in kept}
+            self._loaded = {identity: loaded for identity, loaded in self._loaded.items() if identity in self._passed}
 
     def close(self) -> None:
         with self._lock:
-            self._is_closed = True
+            self._is_closed, self._loaded = True, {}
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(self._path)
             self._release()
@@ -102,39 +129,61 @@ class Checker:
                                    "give --check to the follower of this directory.") from None
         return True
 
-    def _say(self, answer: Document) -> None:
+    def _say(self) -> None:
         if self._descriptor >= 0:
-            text = json.dumps(answer, ensure_ascii=False).encode(errors="replace")
+            # The follower reads `checking` if the check kills the process.
+            work = {"checking": self._running[-1][1] if self._running else None,
+                    "loading": [root for version, root in self._running if (version, root) not in self._passed]}
+            text = json.dumps(self._answer | work, ensure_ascii=False).encode(errors="replace")
             os.pwrite(self._descriptor, text, 0)
             os.ftruncate(self._descriptor, len(text))
 
     def _begin(self, version: Document) -> None:
-        self._running.add(_identity(version))
-        # The follower reads this if the check kills the process.
-        self._say(self._answer | {"checking": version["root"]})
+        self._running.append(_identity(version))
+        self._say()
         threading.Thread(target=self._run, args=[version], name="holdfast-check", daemon=True).start()
 
     def _run(self, version: Document) -> None:
-        error, identity = None, _identity(version)
+        identity = _identity(version)
+        loaded, error = self._loaded.get(identity), self._refusals.get(identity)
         try:
-            model = Model(version["path"], version["name"], *identity, hold=Hold(version["path"]))
-            result = self._check(model)
-            # Python takes an exit status, a future or (False, "why") for true. Booleans of NumPy and PyTorch count.
-            if result is not None and not str(getattr(result, "dtype", type(result).__name__)).endswith("bool"):
-                error = f"It returned a {type(result).__name__} object, which is no verdict. Return True or False."
-            elif result is not None and not result:
-                error = f"It returned {result!r}."
+            if not error:
+                loaded = loaded or self._load(version)
+                error = _objection(self._trial.check(loaded.value)) if self._trial.check else None
         except BaseException as failure:  # Whatever the caller's code raises refuses the version.
             error = f"{type(failure).__name__}: {failure}"[:1000].rstrip(".") + "."
         with self._lock:
-            self._running.discard(identity)
-            if error and identity not in self._passed:
+            self._running.remove(identity)
+            if error and identity not in self._passed and identity not in self._refusals:
                 log.warning("The check refuses %s@%s. %s", version["name"], version["version"], error)
-            self._passed[identity] = self._passed.get(identity, False) or not error
+            has_passed = self._passed.get(identity, False) or not error
+            if self._trial.load and error and not has_passed and identity != self._in_force:
+                self._refusals[identity] = error
+            elif self._trial.load and loaded and not self._is_closed:
+                self._loaded[identity] = loaded
+            self._passed[identity] = has_passed
             if version.get("id", "") == self._question.get("id"):
-                self._answer = {"id": version["id"], "error": error, "isFirst": not self._passed[identity]}
-            self._say(self._answer | {"checking": next((root for _, root in self._running), None)})
+                self._answer = {"id": version["id"], "error": error, "isFirst": not has_passed}
+            self._say()
         self._on_pass()
+
+    def _load(self, version: Document) -> Loaded:
+        model = Model(version["path"], version["name"], *_identity(version), hold=Hold(version["path"]))
+        value = self._trial.load(model) if self._trial.load else model
+        if value is None:
+            raise InvalidArgument("load has returned None. Return what it has loaded, so that the loop gets it.")
+        return Loaded(model, value)
+
+
+def _objection(result: object) -> str | None:
+    """Why this result of a check refuses a version, if it does."""
+    if result is None:
+        return None
+    # Python takes an exit status, a future or (False, "why") for true. Booleans of NumPy and PyTorch count.
+    if not str(getattr(result, "dtype", type(result).__name__)).endswith("bool"):
+        return (f"It returned a {type(result).__name__} object, which is no verdict. Return True or False, and load a "
+                "model with load=.")
+    return None if result else f"It returned {result!r}."
 
 
 def _disown() -> None:

@@ -16,8 +16,9 @@ import threading
 import time
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from typing import TypeVar, cast
 
-from ._checker import Check, Checker
+from ._checker import Checker, Loaded, Trial
 from ._child import Child, Document, Variables, option
 from ._errors import Conflict, Error, InvalidArgument, Unavailable, error_from, log, plain
 from ._model import Hold, Model
@@ -27,6 +28,8 @@ _LOOK_SECONDS = 0.05
 _PAUSE_SECONDS_MAX = 10
 # A new follower has the lock for a moment before its state says what it follows.
 _HANDOVER_SECONDS = 3
+
+Value = TypeVar("Value")
 
 
 class Directory:
@@ -67,12 +70,12 @@ class Directory:
         """Whether a follower has been here, and this process cannot be the next one."""
         return os.path.isdir(self._own) and not os.access(self._own, os.W_OK, effective_ids=True)
 
-    def checker(self, check: Check, on_pass: Callable[[], None]) -> Checker:
+    def checker(self, trial: Trial, on_pass: Callable[[], None]) -> Checker:
         """In a new directory, it registers before any follower starts, so that it has a say in the first version."""
         with contextlib.suppress(OSError):  # The follower says what is wrong with the directory.
             if not os.path.exists(self.path) or not os.listdir(self.path):
                 os.makedirs(self._own, exist_ok=True)
-        return Checker(self._home, self._own, check, on_pass)
+        return Checker(self._home, self._own, trial, on_pass)
 
     def follower(self) -> bytes | None:
         """What the follower has written into its lock, or None if no follower runs."""
@@ -118,7 +121,7 @@ class _Changes(threading.Condition):
 class _Keeper:
     """The thread of one Following in one process. `changed` guards all that it shares with the caller."""
 
-    def __init__(self, directory: Directory, variables: Variables, options: Sequence[str], check: Check | None,
+    def __init__(self, directory: Directory, variables: Variables, options: Sequence[str], trial: Trial,
                  parent: _Keeper | None) -> None:
         self.process = os.getpid()
         self.changed = _Changes()
@@ -129,13 +132,13 @@ class _Keeper:
         self._directory, self._variables, self._options = directory, variables, options
         self._child: Child | None = None
         self._had_version, self._warning, self._pause = False, "", _LOOK_SECONDS
-        self.checker = directory.checker(check, self._notify) if check else None
+        self.checker = directory.checker(trial, self._notify) if trial != (None, None) else None
         if parent:
             # A new worker has what its parent loaded long ago. Its first poll must already tell it of a later version.
             if self.checker and parent.checker:
                 self.checker.inherit(parent.checker)
             self._show_accepted(directory.follower(), directory.state())
-        for work in (self._keep, self._check) if check else (self._keep,):
+        for work in (self._keep, self._check) if self.checker else (self._keep,):
             threading.Thread(target=self._run, args=[work], name="holdfast-follow", daemon=True).start()
 
     def stop(self) -> None:
@@ -252,45 +255,48 @@ class _Keeper:
             return self.changed.wait_for(lambda: self.is_stopped, seconds)
 
 
-class Following(Iterator[Model], AsyncIterator[Model]):
+class Following(Iterator[Value], AsyncIterator[Value]):
     """Yields the version in force, and then each new one. A caller that is slow skips to the newest.
+
+    Each is a Model, or what `load` has made of it.
 
     It follows until it is closed or dropped. Any thread may close it, which ends the loop of the thread that waits.
     With `async for`, a cancelled wait loses no version.
     """
 
     def __init__(self, directory: Directory, variables: Variables, progress: bool | None, options: Sequence[str],
-                 check: Check | None) -> None:
+                 trial: Trial) -> None:
         """Use Store.follow() to get one."""
         self._directory, self._variables, self._progress = directory, variables, progress
         self._yielded: Document | None = None
-        self._options, self._check, self._is_closed = options, check, False
+        self._held: Model | None = None
+        self._options, self._trial, self._is_closed = options, trial, False
         self._begin()
 
-    def __next__(self) -> Model:
+    def __next__(self) -> Value:
         model = self.poll(None)
         if model is None:
             raise StopIteration
         return model
 
-    async def __anext__(self) -> Model:
+    async def __anext__(self) -> Value:
         if keeper := self._own_keeper():
             with self._bar() as bar, keeper.changed.event() as changed:
                 while not keeper.is_stopped:
                     changed.clear()
-                    if model := self._take(keeper, bar):
+                    if (model := self._take(keeper, bar)) is not None:
                         return model
                     await changed.wait()
         raise StopAsyncIteration
 
-    def poll(self, timeout: float | None = 0) -> Model | None:
+    def poll(self, timeout: float | None = 0) -> Value | None:
         """The next version. None if there is none within `timeout` seconds, or if this is closed."""
         if not (keeper := self._own_keeper()):
             return None
         deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
         with self._bar() as bar, keeper.changed:
             while not keeper.is_stopped:
-                if model := self._take(keeper, bar):
+                if (model := self._take(keeper, bar)) is not None:
                     return model
                 if (left := deadline - time.monotonic()) <= 0:
                     break
@@ -299,17 +305,17 @@ class Following(Iterator[Model], AsyncIterator[Model]):
 
     def close(self) -> None:
         """Stops following. Models that were yielded stay valid."""
-        self._is_closed = True
+        self._is_closed, self._held = True, None
         self._stop()
 
-    def __enter__(self) -> Following:
+    def __enter__(self) -> Following[Value]:
         return self
 
     def __exit__(self, *exception: object) -> None:
         self.close()
 
     def _begin(self, parent: _Keeper | None = None) -> None:
-        self._keeper = _Keeper(self._directory, self._variables, self._options, self._check, parent)
+        self._keeper = _Keeper(self._directory, self._variables, self._options, self._trial, parent)
         self._stop: Callable[[], object] = weakref.finalize(self, self._keeper.stop)
 
     def _own_keeper(self) -> _Keeper | None:
@@ -323,7 +329,7 @@ class Following(Iterator[Model], AsyncIterator[Model]):
     def _bar(self) -> Bar:
         return Bar(f"follow {self._directory.reference}", self._progress)
 
-    def _take(self, keeper: _Keeper, bar: Bar) -> Model | None:
+    def _take(self, keeper: _Keeper, bar: Bar) -> Value | None:
         """The version in force, unless it was the last one yielded."""
         with keeper.changed:
             if keeper.error:
@@ -331,16 +337,19 @@ class Following(Iterator[Model], AsyncIterator[Model]):
                 raise keeper.error
             current = keeper.current
             is_due = current and current != self._yielded and (not keeper.checker or keeper.checker.has_passed(current))
-            if current and is_due and (model := self._hold(current)):
-                self._yielded = current
-                return model
+            if current and is_due and (loaded := self._result(keeper, current)):
+                # What was loaded may still read its files.
+                self._yielded, self._held = current, loaded.model if self._trial.load else None
+                return cast(Value, loaded.value)
             if keeper.progress:
                 bar.update(keeper.progress)
         return None
 
-    @staticmethod
-    def _hold(current: Document) -> Model | None:
+    def _result(self, keeper: _Keeper, current: Document) -> Loaded | None:
+        if keeper.checker and self._trial.load:
+            return keeper.checker.loaded(current)
         try:
-            return Model(**current, hold=Hold(current["path"]))
+            model = Model(**current, hold=Hold(current["path"]))
         except FileNotFoundError:  # A newer version has taken its place, and is announced next.
             return None
+        return Loaded(model, model)

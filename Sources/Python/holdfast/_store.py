@@ -12,13 +12,14 @@ import os
 import time
 import weakref
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Literal, Union
+from typing import TYPE_CHECKING, Any, Literal, Union, overload
 
 from . import _safetensors
+from ._checker import Trial
 from ._child import Document, Path, Variables, absolute, option, run
 from ._content import Content, Files
 from ._errors import Error, InvalidArgument, NotFound, log, log_warnings
-from ._follow import Directory, Following
+from ._follow import Directory, Following, Value
 from ._model import Model
 from ._pipe import Pipe
 from ._progress import Bar
@@ -52,7 +53,7 @@ class Store:
         self._variables = dict(variables)
         self._pipe = Pipe(self._variables)
         self._given, self._next_learning = variables.get("HOLDFAST_ENDPOINT"), time.monotonic()
-        self._streams: builtins.list[weakref.ref[Following | Watch]] = []
+        self._streams: builtins.list[weakref.ref[Following[Any] | Watch]] = []
         self._is_closed = False
         # At exit only the children end, so a handler that runs later can still use the store.
         weakref.finalize(self, self._pipe.close)
@@ -133,30 +134,44 @@ class Store:
             row = self._run("model pull", [*options, "--cached"], version.reference, path, on_progress=bar.update)
         return pulled_model(path, version, row["files"])
 
+    @overload
+    def follow(self, reference: Reference, directory: Path, *, layout: Literal["plain", "hf", "triton"] = ...,
+               stale: bool = ..., progress: bool | None = ..., load: None = ...,
+               check: Callable[[Model], object] | None = ..., check_every: float | None = ...,
+               name: str | None = ..., group: str | None = ..., allow_incomplete: bool = ...) -> Following[Model]: ...
+
+    @overload
+    def follow(self, reference: Reference, directory: Path, *, layout: Literal["plain", "hf", "triton"] = ...,
+               stale: bool = ..., progress: bool | None = ..., load: Callable[[Model], Value],
+               check: Callable[[Value], object] | None = ..., check_every: float | None = ...,
+               name: str | None = ..., group: str | None = ..., allow_incomplete: bool = ...) -> Following[Value]: ...
+
     def follow(self, reference: Reference, directory: Path, *, layout: Literal["plain", "hf", "triton"] = "plain",
-               stale: bool = False, progress: bool | None = None, check: Callable[[Model], object] | None = None,
-               check_every: float | None = None, name: str | None = None, group: str | None = None,
-               allow_incomplete: bool = False) -> Following:
+               stale: bool = False, progress: bool | None = None, load: Callable[[Model], object] | None = None,
+               check: Callable[[Any], object] | None = None, check_every: float | None = None,
+               name: str | None = None, group: str | None = None, allow_incomplete: bool = False) -> Following[Any]:
         """Keeps a directory in step with NAME@ALIAS, and yields each version when all its files are there.
 
         Many processes can follow the same name in one directory, and share one copy. If the directory has a version,
         this works with the cluster down. Errors are raised until the first version is there. Later ones are logged,
         and following goes on. With `stale`, it follows a standby without asking the primary.
 
-        `check(model)` runs in a thread before a version is yielded. Unless it returns True or None, no process gets
-        that version. It then runs every `check_every` seconds (5). A refusal or three failures in a row undo a rollout.
+        `load(model)` runs in a thread, once for each version, and its result is yielded in place of the Model.
+        `check` gets the same result before it is yielded, and then every `check_every` seconds (5). If `load` raises,
+        or the first check does not return True or None, no process gets that version. Any failure undoes a rollout.
         `name` and `group` are those of the follower, if this process runs it. So is `allow_incomplete`, without which
         it takes no version that is `incomplete`.
         """
         self._require_open()
-        if check is not None and (not callable(check) or inspect.iscoroutinefunction(check)):
-            raise InvalidArgument("check must be a plain function that takes a Model.")
+        for word, function in (("load", load), ("check", check)):
+            if function is not None and (not callable(function) or inspect.iscoroutinefunction(function)):
+                raise InvalidArgument(f"{word} must be a plain function that takes a Model.")
         options = ["--stale"] * stale + option("check-every", check_every)
         options += option("name", name) + option("group", group) + ["--allow-incomplete"] * allow_incomplete
         place = Directory(_text(reference), absolute(directory), layout)
         if not place.current(place.state()):
             self._require_target(place, stale)
-        following = Following(place, self._variables, progress, options, check)
+        following: Following[Any] = Following(place, self._variables, progress, options, Trial(load, check))
         self._streams.append(weakref.ref(following, self._streams.remove))
         return following
 
