@@ -43,8 +43,8 @@ _LEARNING_SECONDS = 10
 class Store:
     """A cluster or a store in a directory. Get one from connect() or open().
 
-    Threads may share it, and it survives a fork. A pickled Store includes its token, unless that is in a file or a
-    login. Where a method has `progress`, None draws a bar in a terminal or a notebook, and nowhere else. A `stale`
+    Threads may share it, and it survives a fork. A pickled Store includes its token only if that was an argument.
+    Where a method has `progress`, None draws a bar in a terminal or a notebook, and nowhere else. A `stale`
     read takes what one node has, also at a standby. It needs no quorum, but its answer may be old.
     """
 
