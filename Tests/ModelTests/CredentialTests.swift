@@ -17,6 +17,8 @@ import Testing
         ("config.json", "{\"hub_token\": \"hf_" + noise(34) + "\"}"),
         ("train.ipynb", "\"log\\nghp_" + noise(36) + "\\n\""),
         ("arguments.bin", "\0\0\0%hf_" + noise(34) + "q\0"),
+        ("training_args.bin", "\0\0\0hold_" + noise(100) + "qdX\u{10}\0"),
+        ("memo.bin", "\0\0\0hf_" + noise(34) + "q_X\u{10}\0"),
         ("far.log", String(repeating: " ", count: (64 << 10) - 10) + "hf_" + noise(34) + " "),
         ("deploy", begin + "\n" + noise(70) + "\n"),
         ("old.pem", begin + "\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n" + noise(64) + "\n"),

@@ -59,10 +59,11 @@ struct CredentialScan {
 
     /// The error for a file with credentials. It never repeats them.
     static func refusal(of path: String, _ fault: String) -> HoldfastError {
-        HoldfastError(
+        let naming = Clutter.isAmongCredentials(path) ? ", and name the file with --include" : ""
+        return HoldfastError(
             .invalidArgument,
             "Nothing was published, because '\(path)' \(fault), which every reader of the model would get. Remove it, "
-                + "or leave the file out with --exclude. If it is no secret, push with --allow-credentials.",
+                + "or leave the file out with --exclude. If it is no secret, push with --allow-credentials\(naming).",
             details: ["file": path])
     }
 
@@ -78,9 +79,11 @@ struct CredentialScan {
         var hasDashes = false
     }
 
-    /// An old pickle puts a letter behind a string, so each length may be one more.
+    /// An old pickle puts its next opcodes right behind a string, and they may look like letters, digits or dashes.
+    private static let opcodesMax = 8
+
     private static let forms = [
-        Form(what: "a token of Holdfast", prefixes: ["hold_", "holdj_", "holds_", "hf_hold"], lengths: 100...102),
+        Form(what: "a token of Holdfast", prefixes: ["hold_", "holdj_", "holds_", "hf_hold"], lengths: 100...101),
         Form(what: "a token of the Hugging Face Hub", prefixes: ["hf_", "api_org_"], lengths: 34...40),
         Form(what: "a token of GitHub", prefixes: ["ghp_", "gho_", "ghu_", "ghs_", "ghr_"], lengths: 36...78),
         Form(what: "a token of GitHub", prefixes: ["github_pat_"], lengths: 82...84, hasDashes: true),
@@ -128,10 +131,11 @@ struct CredentialScan {
             for form in forms {
                 for prefix in form.prefixes where word.starts(with: prefix.utf8) {
                     let rest = word.dropFirst(prefix.utf8.count)
-                    guard form.lengths.contains(rest.count), form.hasDashes || !rest.contains(where: isDash) else {
-                        continue
-                    }
-                    if isRandom(rest.filter { !isDash($0) }[...]) { return form.what }
+                    let body = rest.prefix(form.lengths.lowerBound)
+                    guard body.count == form.lengths.lowerBound, rest.count <= form.lengths.upperBound + opcodesMax,
+                        form.hasDashes || !body.contains(where: isDash)
+                    else { continue }
+                    if isRandom(body.filter { !isDash($0) }[...]) { return form.what }
                 }
             }
         }
