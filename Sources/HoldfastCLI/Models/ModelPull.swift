@@ -69,6 +69,9 @@ struct ModelPull: AsyncParsableCommand {
             "pulled \(result.model.reference) into \(directory): \(size)" + (kept > 0 ? ", \(kept) already there" : "")
                 + (isReusing ? ", \(Units.bytes(fetched)) fetched" : "")
                 + Units.saving(wireBytes: result.wireBytes, of: fetched))
+        if let finding = result.model.incomplete {
+            StandardError.text("Warning: \(result.model.reference) is incomplete, and may not load. \(finding)")
+        }
         FileTable.warn(of: result.files, in: result.model)
     }
 

@@ -14,7 +14,7 @@ enum FileEnd {
     init(of file: FileBytes, head: [UInt8], named name: FileName) throws(HoldfastError) {
         guard !head.isEmpty else {
             let needsBytes =
-                ["pt", "pth", "ckpt", "onnx", "h5", "keras", "npz", "sft"].contains(name.ending)
+                ["pt", "pth", "ckpt", "onnx", "h5", "keras", "npz", "sft"].contains(name.ending) || name.asksForWeights
                 || name.ending == "bin" && name.name.firstRange(of: "_model") != nil
             self = needsBytes ? .cut("is empty.") : .unknown
             return

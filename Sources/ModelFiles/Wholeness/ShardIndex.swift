@@ -40,11 +40,14 @@ struct ShardIndex {
         }
         (self.present, self.missing) = (present, missing)
         let single = Self.single(of: name)
-        if last != nil, files.has(single), !present.contains(single) { shadow = single }
+        if !present.isEmpty, files.has(single), !present.contains(single) { shadow = single }
         if present.isEmpty, !missing.isEmpty {
-            isOfFormatLeftOut = files.below(name.folder).prefix(InspectionLimits.neighboursMax).contains {
-                Self.serves(FileName($0), insteadOf: FileName(single))
-            }
+            // A save without shards removes the old ones, but leaves their index. Loaders then take the one file.
+            isOfFormatLeftOut =
+                files.has(single)
+                || files.below(name.folder).prefix(InspectionLimits.neighboursMax).contains {
+                    Self.serves(FileName($0), insteadOf: FileName(single))
+                }
         }
     }
 

@@ -132,6 +132,8 @@ class Store:
         options = option("file", *_listed(files)) + ["--force"] * force + ["--stale"] * stale
         with Bar(f"pull {version.reference}", progress) as bar:
             row = self._run("model pull", [*options, "--cached"], version.reference, path, on_progress=bar.update)
+        if version.incomplete:
+            log.warning("%s is incomplete, and may not load. %s", version.reference, version.incomplete)
         return pulled_model(path, version, row["files"])
 
     @overload

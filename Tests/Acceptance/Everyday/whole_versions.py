@@ -96,7 +96,7 @@ def test_what_the_files_name_must_be_there(world):
         ({"v.data-00001-of-00002": b"1"}, "v.data-00000-of-00002"), (CHECKPOINT, "__2_0.distcp"),
         ({"model_index.json": PIPELINE, "unet/config.json": b"{}"}, "unet/"), ({"a.onnx": GRAPH}, "a.dat"),
         ({"w.bin": POINTER}, "w.bin"), ({"w.pt.dvc": b"outs:"}, "w.pt.dvc"), ({"w.bin.part": b"1"}, "w.bin.part"),
-        ({"w.pt": b""}, "w.pt"),
+        ({"w.pt": b""}, "w.pt"), ({"config.json": b"", "model.safetensors": WEIGHTS}, "config.json"),
     ]
     same(findings(Local(world), in_folders(*(files for files, _ in cases))),
          sorted(f"{at}/{path}" for at, (_, path) in enumerate(cases)), "the findings are")
@@ -108,12 +108,21 @@ def test_ordinary_models_are_whole(world):
         SHARDED | BIN_INDEX, SHARDED | {"model.safetensors.index.fp16.json": index("model.fp16-1.safetensors")},
         {"model.safetensors.index.json": index(ONE, TWO), "m-Q8_0.gguf": gguf()},
         {"model.safetensors.index.json": index("model.safetensors"), "model.safetensors": WEIGHTS},
+        {"model.safetensors.index.json": index(ONE, TWO), "model.safetensors": WEIGHTS},
         {"model.safetensors.index.json": index(TWO), TWO: WEIGHTS}, CHECKPOINT | {"__2_0.distcp": archive()},
         {"model_index.json": PIPELINE, "unet/diffusion_pytorch_model.fp16.safetensors": WEIGHTS},
         {"adapter_config.json": b"{}", "adapter_model.safetensors": WEIGHTS}, {"a.onnx": GRAPH, "a.dat": b"1"},
         {"train-00000-of-00002-ab.parquet": b"1", "train-00001-of-00002-cd.parquet": b"1", "step-500-of-1000.pt": b"1"},
         {"w.pt": b"1", "w.pt.dvc": b"outs:", "notes.part": b"1"}))
     expect("incomplete" not in store.json("model", "show", "m"), "the version has a finding")
+
+
+def test_a_version_without_weights_replaces_none_that_has_them(world):
+    store = Local(world)
+    store.publish("m@1", content={"config.json": b"{}", "model.safetensors": WEIGHTS})
+    store("model", "push", "m", write_files(store.path("m"), {"config.json": b"{}"}), "--keep", 1, "--now",
+          status="failure", says="m@2 has no weights")
+    same(sorted(store.versions()), ["m@1", "m@2"], "the versions are")
 
 
 def test_a_refused_push_publishes_nothing_and_deletes_nothing(world):
@@ -158,6 +167,7 @@ def test_a_hub_upload_goes_on_and_nothing_deploys_it_before_it_is_whole(world):
     eventually("the follower had version 1", lambda: (directory / "current").exists())
     upload(SHARDED)
     site("model", "show", "t/m@2", says="incomplete 'model.safetensors' hides the shards")
+    site("model", "pull", "t/m@2", world.path("pulled"), says="t/m@2 is incomplete")
     for words in (["alias", "set"], ["alias", "set", "--together"], ["rollout", "start"]):
         site("model", *words, "t/m", "prod", "latest", status=64, says="t/m@2 is incomplete")
     eventually("it had refused version 2", lambda: "t/m@2 is incomplete" in site("model", "serving", "--json").text)

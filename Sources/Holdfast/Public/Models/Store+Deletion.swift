@@ -145,11 +145,25 @@ extension Store {
         before newest: ModelVersion, keeping count: Int, now: Bool = false
     ) async throws(HoldfastError) -> ModelDeletion? {
         guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
-        guard try await !versions(before: newest, beyond: count).isEmpty else { return nil }
+        guard let last = try await versions(before: newest, beyond: count).last else { return nil }
+        try await requireWeights(in: newest, replacing: last)
         let used = try await VersionsInUse(of: newest.name, in: self)
         // That answer may take seconds, in which a rollback may have come to need one of them.
         let old = try await versions(before: newest, beyond: count).filter { !used.spares($0, beside: newest) }
         return old.isEmpty ? nil : try await delete(old, of: newest.name, now: now && !used.isPartial, force: false)
+    }
+
+    /// A save that was killed leaves a configuration without weights. People also publish such a version on purpose,
+    /// but it replaces none that has weights.
+    private func requireWeights(in newest: ModelVersion, replacing old: ModelVersion) async throws(HoldfastError) {
+        let names = try await model(newest.reference).files.map { FileName($0.path) }
+        guard names.contains(where: \.asksForWeights), !names.contains(where: \.isOfWeights),
+            try await model(old.reference).files.contains(where: { FileName($0.path).isOfWeights })
+        else { return }
+        throw HoldfastError(
+            .preconditionFailed,
+            "\(newest.reference) has no weights, so no older version was deleted. Push the whole model, or type: "
+                + "holdfast model delete \(old.reference)")
     }
 
     /// The versions that `deleteVersions` takes, unless followers use them.
