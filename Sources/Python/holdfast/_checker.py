@@ -17,6 +17,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from ._child import Document
+from ._deaths import surviving
 from ._errors import InvalidArgument, PermissionDenied, log
 from ._model import Hold, Model
 
@@ -148,8 +149,11 @@ class Checker:
         loaded, error = self._loaded.get(identity), self._refusals.get(identity)
         try:
             if not error:
-                loaded = loaded or self._load(version)
-                error = _objection(self._trial.check(loaded.value)) if self._trial.check else None
+                # A worker cannot do without the version in force, so it tries that one at every start.
+                is_new = identity != self._in_force and identity not in self._passed
+                with surviving(f"{self._own}/checkers", version["root"]) if is_new else contextlib.nullcontext():
+                    loaded = loaded or self._load(version)
+                    error = _objection(self._trial.check(loaded.value)) if self._trial.check else None
         except BaseException as failure:  # Whatever the caller's code raises refuses the version.
             error = f"{type(failure).__name__}: {failure}"[:1000].rstrip(".") + "."
         with self._lock:

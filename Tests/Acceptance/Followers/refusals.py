@@ -6,6 +6,7 @@ import signal
 import pytest
 
 from harness.checks import same
+from harness.folders import files_in
 from harness.waits import eventually, until
 
 from .follower_life import MODEL, PROD, has, move, release
@@ -64,6 +65,18 @@ def test_a_follower_that_stops_with_its_worker_does_not_spare_the_version_its_ch
     follower.serves("2")
     if is_rolled_out:
         site("model", "rollout", "status", MODEL, "prod", "--wait", says="is done")
+
+
+def test_a_version_that_kills_its_workers_is_not_loaded_for_ever(world, site):
+    directory = world.path("followed")
+    worker = start_worker(site, directory, "die")
+    move(site, "2")
+    for _ in range(2):
+        same(worker.process.wait(PATIENCE), 7, "the worker has ended with")
+        worker = python(site, WORKER, PROD, directory, world.path("seen"), "die")
+    until("it was refused", lambda: "killed workers 2 times" in site("model", "serving", "--json").text, PATIENCE)
+    same(worker.process.poll(), None, "the status of the last worker is")
+    same(files_in(directory / "current"), site.written.models[f"{MODEL}@1"], "the directory has")
 
 
 def test_the_refusal_of_a_first_version_outlasts_a_restart(world, site):
