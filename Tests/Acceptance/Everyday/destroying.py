@@ -58,9 +58,11 @@ def test_forgetting_a_backup_asks_for_what_a_recovery_has_lost(world):
 def test_dropping_orphans_asks_until_they_are_replayed(world):
     old, new = world.site(), world.site()
     follow(new, old)
+    old("access", "token", "create", "leaked", "--role", "reader")
     await_standby(old, new)
     new.token = old.token
     new.nodes[0].kill()
+    old("access", "token", "revoke", "leaked")
     old.publish("only@1")
     old("model", "alias", "set", "only", "prod", "1")
     old.write("key")
@@ -72,7 +74,7 @@ def test_dropping_orphans_asks_until_they_are_replayed(world):
     old("site", "rejoin", "--timeout", 60)
     drop = ("site", "orphans", "drop", "--through", 10**15)
     said = old(*drop, status=2, says="--yes").text
-    expect(all(each in said for each in ("only@1", "only@prod", "'key'")), said)
+    expect(all(each in said for each in ("only@1", "only@prod", "'key'", "token leaked")), said)
     old("site", "orphans", "replay", "--if-unchanged")
     old(*drop, says="No orphans are left")
     old("site", "orphans", "list", says="no orphans")

@@ -2,7 +2,7 @@ internal import NIOCore
 internal import ReplicaCore
 internal import Transport
 
-// What would be lost with some orphans: the versions, values and aliases that the cluster does not have.
+// What would be lost with some orphans: the versions, values, aliases and revocations that the cluster does not have.
 extension Store {
     /// A node or a primary that stays silent for so long cannot show another copy.
     private static let comparisonPatience = TimeAmount.seconds(10)
@@ -42,6 +42,8 @@ private struct OrphanedWrites {
     private var values: [Key: [UInt8]] = [:]
     private var versions: [ModelReference: ModelVersion] = [:]
     private var aliases: [ModelReference: String] = [:]
+    /// The IDs of the tokens that were revoked.
+    private var revoked: Set<String> = []
 
     mutating func take(_ change: SiteOrphan.Change) {
         switch change {
@@ -51,7 +53,8 @@ private struct OrphanedWrites {
         case .published(let version): versions[version.reference] = version
         case .deleted(let name, let version): versions[ModelReference(name: name, version: version)] = nil
         case .alias(let move): aliases[ModelReference(name: move.name, version: move.alias)] = move.version
-        case .token, .role, .rule: break
+        case .token(let token): if token.state == .revoked { revoked.insert(token.id) }
+        case .role, .rule: break
         }
     }
 
@@ -71,6 +74,11 @@ private struct OrphanedWrites {
                     lacking.append("the move of the alias \(alias) to version \(word)")
                 }
             }
+        }
+        if !revoked.isEmpty {
+            lacking += try await store.tokens(consistency: consistency)
+                .filter { revoked.contains($0.id) && [.active, .suspended].contains($0.state) }
+                .map { "the revocation of the token \($0.name)" }
         }
         for (key, value) in values {
             let changes = try await store.history(of: key, consistency: consistency).changes
