@@ -126,8 +126,10 @@ extension FaultTests {
             let (disk, scratch) = (try SmallDisk(mebibytes: 4), try ScratchDirectory())
             let (file, local) = (try scratch.write("m.bin", noise(6_000_000, seed: 3)), ["--local", scratch("store")])
             #expect(try await Program.run(["model", "push", "m", file] + local).status == 0)
+            let free = disk.freeBytes
             let pull = try await Program.run(["model", "pull", "m", disk.path, "--json"] + local)
-            #expect(try pull.failure.text("code") == "resourceExhausted" && disk.freeBytes > 3_000_000)
+            #expect(try pull.failure.text("code") == "resourceExhausted")
+            #expect(disk.freeBytes == free)
         }
 
         @Test func aFullLeaderHandsOverAndAFullFollowerHoldsNobodyUp() async throws {

@@ -171,7 +171,7 @@ def test_a_sweep_may_be_killed_at_every_request(world):
         expect(unneeded not in place.names(), "the next sweep has left an object that nobody needs")
         same(place.names("deleting/") + place.names("needs/"), [f"needs/{new['id']}"], "the records and claims are")
     kill_at_every_step(
-        scene, lambda place, _: world.begin("backup", "forget", scene.old["id"], *place.options), judge)
+        scene, lambda place, _: world.begin("backup", "forget", scene.old["id"], "--yes", *place.options), judge)
 
 
 def test_a_restore_may_be_killed_at_every_request(world):

@@ -24,7 +24,7 @@ def with_small_cache(site):
     return site
 
 
-def leaves_the_bucket_alone(copy, home, original):
+def leaves_the_bucket_alone(copy, home, original, has_key=True):
     """The copy deletes and pushes. The original stands still, so every change would be the copy's."""
     original.nodes[0].kill()
     since = len(home.liar.requests)
@@ -32,7 +32,7 @@ def leaves_the_bucket_alone(copy, home, original):
     before = status(copy)["objects"]
     copy.delete("doomed@1")
     copy.publish("own@1", files=4, size=MEGABYTE)
-    copy("bucket", "check", says="only reads")
+    copy("bucket", "check", status=0 if has_key else 2, says="only reads" if has_key else "lacks the key")
     eventually("the copy had forgotten the version", lambda: before == 0 or status(copy)["objects"] < before)
     copy.holds(copy.state)
     same(home.changes(since), [], "the copy's changes are")
@@ -80,7 +80,7 @@ def test_a_restored_cluster_needs_no_bucket_and_takes_it_over_only_when_told(wor
     eventually("the objects were deleted", lambda: len(home.names) < count)
     copy = with_small_cache(Site.restore(world, place))
     copy.written = saved
-    leaves_the_bucket_alone(copy, home, site)
+    leaves_the_bucket_alone(copy, home, site, has_key=False)
     expect(cached(copy.nodes[0]) > 3 * LIMIT, "the copy has dropped chunks")
     copy("bucket", "take-over", status="failure", says="--key FILE")
     copy("bucket", "take-over", "--key", world.seed.key, status="failure", says="This key does not open")

@@ -49,7 +49,8 @@ def test_an_import_refuses_a_version_whose_deletion_is_on_its_way(world):
     eventually("the deletion had begun", has_begun.is_set)
     reader("bucket", "import", home.url, "m@1", "--key", home.key, status="failure", says="has begun to delete")
     may_end.set()
-    purge.end()
+    # The reader's hold may still be there when the purge reports.
+    expect(purge.end(None).status == 0 or "Another cluster holds it" in purge.text, purge.text)
     home.loses(names)
     same(list(reader.versions()), [], "the reader lists")
 

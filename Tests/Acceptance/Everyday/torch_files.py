@@ -72,7 +72,7 @@ def test_unchanged_weights_are_shared_wherever_they_lie(world):
         "a longer pickle": {"step-2.ckpt": saved(*tensors, pickle=bytes(3_001), name="step-2")},
         "lengths in the headers": {"w.bin": saved(*tensors, stream=io.BytesIO)},
         "Zip64": {"w.pth": saved(*tensors, is_zip64=True)},
-        "a row of archives": {"__0_0.distcp": b"".join(map(saved, tensors))},
+        "a row of archives": {"row.distcp": b"".join(map(saved, tensors))},
     }.items():
         new_bytes = push(store, "m", files)["newBytes"]
         expect(0 < new_bytes < 10_000, f"with {what}, {new_bytes} bytes are new")

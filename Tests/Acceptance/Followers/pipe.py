@@ -130,6 +130,7 @@ def test_progress_comes_as_json_on_standard_error(world):
     """With HOLDFAST_PROGRESS=json, a push and a pull count up to the whole, and print only their result."""
     store, source = Local(world), world.path("weights")
     source.write_bytes(os.urandom(50_000))
+    store("key", "put", "a", "b", says="Made a new store")
     for words in (("push", "m", source), ("pull", "m", world.path("pulled"))):
         command = store.begin("model", *words, "--json", HOLDFAST_PROGRESS="json")
         output, errors = command.process.communicate(timeout=PATIENCE)

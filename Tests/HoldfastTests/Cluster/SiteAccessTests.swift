@@ -140,7 +140,7 @@ extension ClusterTests.SiteTests {
         }
     }
 
-    @Test func `a revocation reaches the standby, or its promotion lists it (CVE-2020-12797)`() async throws {
+    @Test func `a revocation reaches the standby, and outlasts its promotion (CVE-2020-12797)`() async throws {
         try await withSites { primary, standby, here, there in
             try await here.put("a", "1")
             var tokens: [String: Token] = [:]
@@ -151,7 +151,12 @@ extension ClusterTests.SiteTests {
                 let token = try #require(tokens[name])
                 let client = try await standby.client(as: token)
                 try await eventually("the standby has heard") {
-                    await refusal { _ = try await client.get("a", consistency: .stale) }?.code == .unauthenticated
+                    do {
+                        _ = try await client.get("a", consistency: .stale)
+                        return false
+                    } catch let error as HoldfastError where error.code == .unauthenticated {
+                        return true
+                    }
                 }
             }
             let token = try await here.createToken("crossed", role: "reader")

@@ -229,7 +229,7 @@ extension ClusterTests {
                 for model in models { _ = try await admin.verify(model) }
                 try await eventually("the administrator is noticed") { try await condition("mass-download") != nil }
                 try await expectSuspension("mass-deletion") {
-                    for model in models { _ = try await client.deleteModel(model) }
+                    for model in models { _ = try await client.deleteModel(model, all: true) }
                 }
             }
         }
