@@ -335,7 +335,7 @@ MESSAGES = [
         "url": "file:///proc/hostile", "key": "k", "credentials": {"accessKey": "a", "secretKey": "s"}}),
     job("bucket.leave"),
     job("bucket.check", readsAll=False),
-    job("bucket.erase", names=[], holds=[], isDryRun=True),
+    job("bucket.erase", names=["m"], holds=["0"], isDryRun=True),
     job("bucket.purge", names=["m"], holds=["0"], isDryRun=True),
     job("bucket.import", names=["m"], history="0"),
     named("bucket.node"),
