@@ -20,7 +20,7 @@ enum StoreLimits {
     static let pageBytesMax = 8 << 20
     /// So much of a server's own message is shown.
     static let reasonBytesMax = 300
-    /// The lifecycle rules are read again after this time. A rule takes a day at least.
+    /// How often a store reads the lifecycle rules. No rule expires an object in less than a day, so this is soon enough.
     static let rulesPause = Duration.seconds(600)
     static let deletionsPerRequest = 1000
     /// See `HTTPPatience`.

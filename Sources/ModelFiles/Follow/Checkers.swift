@@ -17,8 +17,8 @@ package enum ReadersAnswer: Sendable {
 /// Asks the processes that read a directory to check a version. Python workers do so with `follow(check=…)`.
 /// Docs/Reference/DataFormat.md describes the files. Every call blocks on the disk.
 ///
-/// Each one locks a file in `checkers`, and writes there its answer to the file `question`. That folder stays, so the
-/// directory remembers that its versions need a check.
+/// Each one locks a file in `checkers`, and writes there its answer to the file `question`. The folder stays when the
+/// readers have ended. As long as it exists, each new version needs a check.
 struct Checkers: Sendable {
     /// The version that a question is about.
     struct Subject {

@@ -3,8 +3,8 @@ internal import HoldfastBase
 
 /// Looks for tokens and private keys in one file of a push.
 ///
-/// It knows only secrets that have a mark of their own, so vocabularies and placeholders pass. It reads the start of a
-/// text, and much less of any other file, so weights cost next to nothing.
+/// It knows only secrets that have a mark of their own, so vocabularies and placeholders pass. It reads up to 8 MiB of
+/// a text file, and only 64 KiB of any other file, such as weights.
 struct CredentialScan {
     /// Longer texts are data.
     private static let textBytesMax = 8 << 20

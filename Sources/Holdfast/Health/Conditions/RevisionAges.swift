@@ -8,7 +8,7 @@ struct RevisionAges: Sendable {
 
     /// The newest revision that is older than `lagSecondsMax`.
     private(set) var overdue: UInt64 = 0
-    /// The newer ones, oldest first: one for each look at most.
+    /// The revisions after `overdue`, oldest first. Each look at the state adds one at most.
     private var recent: [(revision: UInt64, time: NIODeadline)] = []
 
     /// Takes the revision that a regular look has found.

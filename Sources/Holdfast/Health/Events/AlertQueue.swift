@@ -52,7 +52,7 @@ struct AlertQueue {
 
     /// Drops what another member has delivered, and takes up what has failed, with the later alerts that waited behind it (3).
     ///
-    /// - Parameter node: takes up only the failures of this node; nil for those of all.
+    /// - Parameter node: the node whose failed alerts the queue takes up. If it is nil, the queue takes those of all nodes.
     mutating func follow(_ events: [ClusterEvent], failedAt node: UInt64?) {
         let arrived = Set(events.filter { $0.kind == Self.delivered }.compactMap(\.alertNumber))
         let failed = Set(
