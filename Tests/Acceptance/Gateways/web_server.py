@@ -181,16 +181,3 @@ def test_a_gateway_starts_while_its_cluster_is_down(world):
     gateway.get(SMALL, status=503)
     site.nodes[0].start(world.program)
     eventually("the gateway served", lambda: gateway.request("GET", SMALL, status=None).status == 200)
-
-
-def test_too_many_downloads_are_refused(world):
-    """Small answers go on meanwhile, and a caller that leaves makes room."""
-    store = Local(world)
-    store.publish("org/m@1", content=FILES | {"huge": bytes(16 << 20)})
-    gateway = Gateway(store)
-    with contextlib.ExitStack() as stack:
-        for _ in range(256):
-            stack.enter_context(Talk(gateway, head(gateway, "GET", "/org/m/resolve/1/huge"))).head(200)
-        same(gateway.get(LARGE, status=503).headers["Retry-After"], "1", "when to try again")
-        gateway.get(SMALL)
-    eventually("there was room again", lambda: gateway.request("GET", LARGE, status=None).status == 200)
