@@ -118,8 +118,8 @@ def install(name: str, place: pathlib.Path) -> None:
         except Missing:
             print(f"pip's sources lack {TORCH}, so PyTorch comes from conda-forge.", file=sys.stderr, flush=True)
             from_conda_forge(place, "python=3.11", "pytorch-cpu>=2.6")
-    # Many workers of pytest start together, and none of them should have to compile it.
-    from_pypi(place, *(["--compile-bytecode"] if name == "pytest" else []), *SETS[name])
+    # Where PYTHONDONTWRITEBYTECODE is set, a client would compile its modules at every start, which triples its time.
+    from_pypi(place, "--compile-bytecode", *SETS[name])
 
 
 @functools.cache
