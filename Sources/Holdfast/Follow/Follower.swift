@@ -87,7 +87,8 @@ public final class Follower: Sendable {
         let directory = try await open()
         let reporter = ServingReporter(model: reference.name, alias: alias, path: directory.path, options)
         let settings = FollowerPlan.Settings(
-            model: reference.name, alias: alias, place: reporter.place, hasCommand: options.onSwitch != nil,
+            model: reference.name, alias: alias, identity: reporter.identities.own,
+            unsavedIdentity: reporter.identities.unsaved, hasCommand: options.onSwitch != nil,
             hasCheck: options.check != nil,
             runsCommandAtStart: options.runsOnSwitchAtStart, isGuest: options.isGuest,
             endsWhenReady: options.endsWhenReady, timeout: .nanoseconds(store.timeout.nanoseconds),

@@ -12,6 +12,12 @@ extension FollowerPlan {
         }
         let (old, before) = (wanted, goal)
         (goal, problem) = (new, new.absence)
+        // Keeps (8). A rollout's ID is the revision of its start.
+        if identity == nil, let rollout = new.rollout, rollout.id <= position.revision {
+            identity = position.identity ?? settings.unsavedIdentity
+        } else if identity == nil || new.rollout?.id != before?.rollout?.id {
+            identity = settings.identity
+        }
         setbacks.keep(setbackKeys)
         if let refusal = position.refusal, ![new.named?.identity, disk.current?.identity].contains(refusal.identity),
             new.rollout == nil || refusal.rollout != new.rollout?.id
@@ -251,7 +257,7 @@ extension FollowerPlan {
     /// Plans the next try, and reports the failure unless the last try ended in the same way.
     private mutating func fail(_ key: String, _ version: String, _ error: HoldfastError, pauseMax: Duration, now: Time)
     {
-        let isNews = setbacks.add(error, as: key, pauseMax: pauseMax, spread: settings.place, now: now)
+        let isNews = setbacks.add(error, as: key, pauseMax: pauseMax, spread: settings.identity.place, now: now)
         if isNews, !settings.endsWhenReady { tell(.failed, error.message, version: version, code: error.code) }
     }
 }

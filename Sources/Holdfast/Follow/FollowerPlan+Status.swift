@@ -20,10 +20,13 @@ extension FollowerPlan {
         var verdict: Fleet.Verdict?
         /// The start time of the last successful check. It is nil outside a rollout.
         var checkedAt: Time?
+        /// A rollout leaves the follower out while this is nil.
+        var identity: FollowerPosition.Identity?
     }
 
     var status: Status {
         var status = Status(current: isMisplaced || isRemoved ? nil : disk.current, behindSince: behindSince)
+        status.identity = identity
         status.home = goal?.named.flatMap { $0.name == settings.model ? nil : $0.name }
         var arriving: ModelVersion?
         if case .switchTo(let version, _, _) = job?.job { arriving = version }

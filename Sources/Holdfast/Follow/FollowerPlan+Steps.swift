@@ -5,6 +5,7 @@ internal import ReplicaCore
 extension FollowerPlan {
     /// What is to be done now. Call it after each input, and at `wakeTime`.
     mutating func step(now: Time) -> [Effect] {
+        if goal != nil { position.identity = identity }
         if let overtaken, whole[overtaken.version.root] == nil, now - overtaken.progressAt >= Self.stall {
             self.overtaken = nil
         }

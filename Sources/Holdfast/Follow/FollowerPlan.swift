@@ -17,6 +17,8 @@ internal import ReplicaCore
 /// 6. A version that was refused in a rollout does not come into force again in that rollout.
 /// 7. Once readers have checked in a directory, a version comes into force only after one of them has passed it. Only
 ///    the way back to a version that has served well here needs no reader.
+/// 8. A directory keeps one identity through a rollout that it has heard of, also if its machine boots again. At all
+///    other times the follower has that of its machine, which no clone shares.
 struct FollowerPlan {
     /// The time since the follower's start.
     typealias Time = Duration
@@ -24,8 +26,10 @@ struct FollowerPlan {
     struct Settings {
         var model: String
         var alias: String
-        /// The follower's place in rollouts. It also spreads the retries of a fleet.
-        var place: UInt64 = 0
+        /// The identity on this machine. Its place also spreads the retries of a fleet.
+        var identity = FollowerPosition.Identity(id: "", place: 0)
+        /// What the identity was if the directory has saved none.
+        var unsavedIdentity = FollowerPosition.Identity(id: "", place: 0)
         var hasCommand = false
         var hasCheck = false
         var runsCommandAtStart = false
@@ -125,6 +129,8 @@ struct FollowerPlan {
 
     let settings: Settings
     var goal: Goal?
+    /// Nil until the first goal, if the directory comes from another machine or boot.
+    var identity: FollowerPosition.Identity?
     /// Why the alias cannot be followed, and the kinds of reason that were reported since it last could.
     var problem: HoldfastError?
     var reportedCodes: Set<HoldfastError.Code> = []
@@ -165,6 +171,7 @@ struct FollowerPlan {
     init(_ settings: Settings, _ disk: Disk) {
         self.settings = settings
         adopt(disk)
+        if disk.position == nil || position.identity == settings.identity { identity = settings.identity }
         if settings.runsCommandAtStart, settings.hasCommand { position.isCommandOwed = true }
     }
 
@@ -175,7 +182,9 @@ struct FollowerPlan {
 
     /// The rollout, if it reaches this follower. Keeps (6).
     var admission: RolloutReach? {
-        guard let rollout = goal?.rollout, rollout.admits(settings.place), !settings.endsWhenReady else { return nil }
+        guard let rollout = goal?.rollout, let identity, rollout.admits(identity.place), !settings.endsWhenReady else {
+            return nil
+        }
         if isStandIn || (rollout.isUndoing && disk.current?.identity != goal?.next?.identity) { return nil }
         return position.refusal?.rollout == rollout.id ? nil : rollout
     }

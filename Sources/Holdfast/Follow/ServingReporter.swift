@@ -11,20 +11,27 @@ internal import Storage
 struct ServingReporter {
     private let blank: FollowerReport
 
-    /// The follower's place in rollouts: a hash of its group, or else of its ID.
-    let place: UInt64
+    /// The identity on this machine, and the one of a directory that has saved none.
+    let identities: (own: FollowerPosition.Identity, unsaved: FollowerPosition.Identity)
 
     init(model: String, alias: String, path: String, _ options: Follower.Options) {
         var buffer = [CChar](repeating: 0, count: 256)
         gethostname(&buffer, 255)
         let host = String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-        let parts = [host, options.name ?? "", path, Self.identity(ofFolder: path)]
+        let names = [host, options.name ?? "", path]
+        let own = Self.identity(of: names + [Self.identity(ofFolder: path)], group: options.group)
+        identities = (own, Self.identity(of: names, group: options.group))
+        blank = FollowerReport(
+            id: own.id, name: options.name ?? host, directory: path, model: model, alias: alias,
+            isLeaving: options.endsWhenReady, group: options.group)
+    }
+
+    /// The ID is a hash of the parts. The place is a hash of the group, or else of the parts too.
+    private static func identity(of parts: [String], group: String?) -> FollowerPosition.Identity {
         let id = SHA256.digest(of: Array(parts.joined(separator: "\0").utf8))
         // Every reader of JSON keeps 52 bits exact.
-        place = (options.group.map { SHA256.digest(of: Array($0.utf8)) } ?? id).word0 >> 12
-        blank = FollowerReport(
-            id: String(id.hex.prefix(32)), name: options.name ?? host, directory: path, model: model, alias: alias,
-            isLeaving: options.endsWhenReady, place: place, group: options.group)
+        let place = (group.map { SHA256.digest(of: Array($0.utf8)) } ?? id).word0 >> 12
+        return FollowerPosition.Identity(id: String(id.hex.prefix(32)), place: place)
     }
 
     /// What no two running followers of a model share, even on clones of a machine: the kernel draws an ID at each boot,
@@ -44,19 +51,22 @@ struct ServingReporter {
         let ticker = Task { while await Router.sleeps(FollowerReport.pause) { switcher.news.continuation.yield() } }
         defer { ticker.cancel() }
         var isKnown = !blank.isLeaving
+        var lastID: String?
         for await _ in switcher.news.stream {
             if await switcher.status.fetching != nil { isKnown = true }
-            if isKnown { await send(of: switcher, isLast: false) }
+            if isKnown { lastID = await send(of: switcher, after: lastID, isLast: false) }
         }
         // A cancelled task would not try a second node.
-        if isKnown { await Task { await send(of: switcher, isLast: true) }.value }
+        if isKnown { _ = await Task { [lastID] in await send(of: switcher, after: lastID, isLast: true) }.value }
         return nil
     }
 
-    private func send(of switcher: Switcher, isLast: Bool) async {
+    /// Returns the ID that the cluster has last heard. If the ID changes, the follower leaves under the old one.
+    private func send(of switcher: Switcher, after lastID: String?, isLast: Bool) async -> String? {
         let (store, status) = await (switcher.store, switcher.status)
         func age(_ time: FollowerPlan.Time) -> UInt64 { (.now - switcher.began - time).nanoseconds / 1_000_000 }
         var report = blank
+        (report.id, report.place) = (status.identity?.id ?? blank.id, status.identity?.place)
         report.uptimeSeconds = UInt32(clamping: age(.zero) / 1_000)
         report.servedVersion = status.current?.version
         report.servedRoot = status.isSettled ? status.current?.root : nil
@@ -66,9 +76,17 @@ struct ServingReporter {
         (report.rollout, report.verdict) = (status.rollout, status.verdict?.rawValue)
         (report.behindMilliseconds, report.checkMilliseconds) = (status.behindSince.map(age), status.checkedAt.map(age))
         do {
-            try await store.withTimeout(milliseconds: isLast ? 500 : 4_000).report(report)
+            let brief = store.withTimeout(milliseconds: isLast ? 500 : 4_000)
+            try await brief.report(report)
+            if let lastID, lastID != report.id {
+                var farewell = blank
+                (farewell.id, farewell.isLeaving) = (lastID, true)
+                try await brief.report(farewell)
+            }
+            return report.id
         } catch {
             store.router.logger.info("The follower could not say what it serves.", metadata: ["reason": "\(error)"])
+            return lastID
         }
     }
 }

@@ -11,7 +11,7 @@ struct FollowerReport: Codable, Sendable, Equatable {
     /// A follower is silent when two reports are missing.
     static let silence = pause + returnTime
 
-    /// The same for one directory until its machine boots again, and different for each copy of the machine.
+    /// Different for each copy of a machine. It changes when the machine boots again, but not during a rollout.
     var id: String
     var name: String
     var directory: String
@@ -25,7 +25,7 @@ struct FollowerReport: Codable, Sendable, Equatable {
     var isLeaving = false
     /// By the follower's clock, like `sinceMilliseconds`.
     var sentMilliseconds: UInt64 = 0
-    /// Its place in rollouts; nil for a release that knows none.
+    /// Its place in rollouts; nil until the follower knows it, and for a release that knows none.
     var place: UInt64?
     var group: String?
     /// The version that it fetches, which `--keep` spares.

@@ -48,6 +48,17 @@ package struct FollowerPosition: Codable, Sendable, Equatable {
     package var refusal: Refusal?
     /// The earlier versions that have served well here, oldest first. The way back to them needs no reader.
     package var proven: [String]?
+    /// Who the follower was at `revision`.
+    package var identity: Identity?
+
+    /// How a rollout knows a follower.
+    package struct Identity: Codable, Sendable, Equatable {
+        package var id: String
+        /// The follower takes a rollout's version when the waves have reached this number.
+        package var place: UInt64
+
+        package init(id: String, place: UInt64) { (self.id, self.place) = (id, place) }
+    }
 
     /// The last version that has failed its trial or its check.
     package struct Refusal: Codable, Sendable, Equatable {

@@ -272,6 +272,39 @@ private typealias Bench = FollowerBench
         #expect(bench.current == 1 && bench.plan.trusted == Bench.version(2).identity)
     }
 
+    @Test(arguments: [true, false], [true, false])
+    func `a follower keeps its identity through a rollout, also after a reboot or an upgrade`(
+        hasSwitched: Bool, isSaved: Bool
+    ) {
+        var bench = Bench.serving()
+        let first = bench.settings.identity
+        bench.roll(bench.goal.revision + 1, to: 2, admits: hasSwitched)
+        bench.run(20)
+        if !isSaved { bench.disk.position?.identity = nil }
+        bench.goal.rollout = RolloutReach(id: bench.goal.revision, reach: first.place)
+        for boot in ["second", "third"] {
+            bench.settings.identity = .init(id: boot, place: 9)
+            bench.restart(isAlone: true)
+            #expect(bench.plan.status.identity == nil)
+            bench.restart()
+            bench.run(100)
+            #expect(bench.plan.status.identity == first && bench.plan.status.verdict == .healthy)
+            bench.settings.unsavedIdentity.id = "other"
+        }
+        bench.move(to: 2)
+        #expect(bench.switches == [1, 2] && bench.plan.status.identity?.id == "third")
+    }
+
+    @Test func `a clone from before a rollout has its own place in it`() {
+        var bench = Bench.serving()
+        bench.goal.revision += 1
+        (bench.goal.next, bench.goal.rollout) = (Bench.version(2), RolloutReach(id: bench.goal.revision, reach: 0))
+        bench.settings.identity = .init(id: "clone", place: 9)
+        bench.restart()
+        bench.run(100)
+        #expect(bench.switches == [1] && bench.plan.status.identity?.id == "clone")
+    }
+
     @Test func `a rollout that is being undone reaches no new follower`() {
         var bench = Bench.serving()
         (bench.goal.next, bench.goal.rollout) = (Bench.version(2), RolloutReach(id: 7, reach: .max, isUndoing: true))

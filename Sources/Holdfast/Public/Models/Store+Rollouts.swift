@@ -131,7 +131,7 @@ extension Store {
                 let flaw: String? =
                     if seen.isSilent {
                         "is silent. If it is gone for good, add --skip-silent."
-                    } else if report.place == nil {
+                    } else if report.place == nil, report.uptimeSeconds == nil {
                         "runs an older release."
                     } else if let error = report.error {
                         "is not healthy. \(error)"
