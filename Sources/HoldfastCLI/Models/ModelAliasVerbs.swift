@@ -131,12 +131,16 @@ struct ModelRollback: AsyncParsableCommand {
 
     @OptionGroup
     var named: AliasArguments
+    @OptionGroup
+    var incomplete: IncompleteOption
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
     func run() async throws {
         let (name, alias) = try named.modelAndAlias()
-        try await global.changeAlias { try await $0.rollBack(alias, of: name, if: named.condition) }
+        try await global.changeAlias {
+            try await $0.rollBack(alias, of: name, if: named.condition, allowIncomplete: incomplete.isAllowed)
+        }
     }
 }
 

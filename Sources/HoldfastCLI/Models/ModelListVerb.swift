@@ -91,8 +91,9 @@ struct ModelListVerb: AsyncParsableCommand {
             ],
             wideOnly: Set(["FILES", "REVISION", "LABELS"] + (partial ? ["VERSION", "ALIASES", "OWN"] : ["MESSAGE"])))
         for (model, own) in zip(models, own) {
+            let marks = (model.retired ? " (retired)" : "") + (model.incomplete == nil ? "" : " (incomplete)")
             table.add([
-                model.name, model.version + (model.retired ? " (retired)" : ""), model.aliases.joined(separator: ","),
+                model.name, model.version + marks, model.aliases.joined(separator: ","),
                 Units.bytes(model.bytes), own.map(Units.bytes) ?? "?",
                 "\(model.files)", "\(model.revision)",
                 Units.time(milliseconds: model.freedAfterMilliseconds ?? model.publishedMilliseconds),

@@ -204,9 +204,11 @@ class Store:
         options += option("timeout", timeout) + option("if", if_version) + ["--allow-incomplete"] * allow_incomplete
         return _move(self._run("model alias set", options, name, alias, _word(name, version), is_write=True))
 
-    def rollback(self, name: str, alias: str, *, if_version: str | int | None = None) -> AliasMove:
-        """Moves an alias back to the version that it named before. `if_version` is as for set_alias()."""
-        return _move(self._run("model rollback", option("if", if_version), name, alias, is_write=True))
+    def rollback(self, name: str, alias: str, *, if_version: str | int | None = None,
+                 allow_incomplete: bool = False) -> AliasMove:
+        """Moves an alias back to the version that it named before. The options are as for set_alias()."""
+        options = option("if", if_version) + ["--allow-incomplete"] * allow_incomplete
+        return _move(self._run("model rollback", options, name, alias, is_write=True))
 
     def rollout(self, name: str, alias: str, version: str | int | Version, *, at_once: int | str | None = None,
                 soak: float | None = None, deadline: float | None = None, skip_silent: bool = False,

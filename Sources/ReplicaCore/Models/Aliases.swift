@@ -55,7 +55,7 @@ package struct AliasChange: Sendable, Hashable {
     package var alias: String
     package var step: Step
     package var condition: Condition
-    /// Lets `set` take an incomplete version. It needs `FeatureVersion.sixth`.
+    /// Lets `set` and `rollBack` take an incomplete version. It needs `FeatureVersion.sixth`.
     package var allowsIncomplete = false
 
     package init(name: String, alias: String, _ step: Step, if condition: Condition = .always) {
@@ -150,7 +150,7 @@ extension AliasChange: Coded {
         case .set(let version):
             writer.byte(allowsIncomplete ? 4 : 1)
             writer.text(version)
-        case .rollBack: writer.byte(2)
+        case .rollBack: writer.byte(allowsIncomplete ? 5 : 2)
         case .delete: writer.byte(3)
         }
         switch condition {
@@ -170,6 +170,7 @@ extension AliasChange: Coded {
         case 2: change.step = .rollBack
         case 3: change.step = .delete
         case 4: (change.step, change.allowsIncomplete) = (.set(try reader.text()), true)
+        case 5: (change.step, change.allowsIncomplete) = (.rollBack, true)
         case let tag: throw .unknownTag(what: codedName, tag)
         }
         switch try reader.byte() {

@@ -29,7 +29,7 @@ extension Applier {
                             + "with: holdfast model alias set \(asked.name) \(asked.alias) VERSION"))
             }
             if let refusal = try breach(of: model, as: asked.alias, &group) { return .refused(refusal) }
-            if featureVersion >= FeatureVersion.sixth, asked.step != .rollBack, !asked.allowsIncomplete,
+            if featureVersion >= FeatureVersion.sixth, !asked.allowsIncomplete,
                 let finding = model.record.notes.labels[VersionNotes.incompleteLabel]
             {
                 return .refused(.isIncomplete(model.name, model.version, finding))

@@ -180,6 +180,10 @@ def test_a_hub_upload_goes_on_and_nothing_deploys_it_before_it_is_whole(world):
     site("model", "follow", "t/m@prod", world.path("followed"), "--once", status=64, says="is incomplete")
     site("model", "follow", "t/m@prod", world.path("followed"), "--once", "--allow-incomplete")
     site("model", "alias", "set", "t/m", "odd", 2, "--allow-incomplete")
+    site("model", "alias", "set", "t/m", "odd", 3)
+    site("model", "rollback", "t/m", "odd", status=64, says="t/m@2 is incomplete")
+    site("model", "rollback", "t/m", "odd", "--allow-incomplete", says="names version 2")
+    site("model", "list", "t/m", says="2 (incomplete)")
 
 
 def test_an_import_of_an_incomplete_commit_needs_the_flag(world):

@@ -30,25 +30,19 @@ extension Store {
         _ alias: String, of name: String, to version: String, if condition: ModelAlias.Condition? = nil,
         allowIncomplete: Bool = false
     ) async throws(HoldfastError) -> ModelEvent {
-        do throws(HoldfastError) {
-            return try await change(alias, of: name, .set(version), condition)
-        } catch {
-            // This is the only such refusal of a valid command. A cluster that never gives it cannot read the other one.
-            let isValid = Command.alias(AliasChange(name: name, alias: alias, .set(version))).refusal == nil
-            guard allowIncomplete, isValid, error.code == .invalidArgument else { throw error }
-            return try await change(alias, of: name, .set(version), condition, allowsIncomplete: true)
-        }
+        try await change(alias, of: name, .set(version), condition, allowIncomplete: allowIncomplete)
     }
 
     /// Undoes the last move of an alias. Each further call goes one move further back, 16 at most.
     ///
     /// - Throws: `preconditionFailed` if the condition is false or no move is left, `notFound` if the alias does not
-    ///   exist or its earlier version is deleted.
+    ///   exist or its earlier version is deleted, `invalidArgument` if that version is `incomplete` and this is not
+    ///   allowed.
     @discardableResult
     public func rollBack(
-        _ alias: String, of name: String, if condition: ModelAlias.Condition? = nil
+        _ alias: String, of name: String, if condition: ModelAlias.Condition? = nil, allowIncomplete: Bool = false
     ) async throws(HoldfastError) -> ModelEvent {
-        try await change(alias, of: name, .rollBack, condition)
+        try await change(alias, of: name, .rollBack, condition, allowIncomplete: allowIncomplete)
     }
 
     /// Deletes an alias. Its version stays.
@@ -77,7 +71,7 @@ extension Store {
 
     private func change(
         _ alias: String, of name: String, _ step: AliasChange.Step, _ condition: ModelAlias.Condition?,
-        allowsIncomplete: Bool = false
+        allowIncomplete: Bool = false
     ) async throws(HoldfastError) -> ModelEvent {
         let condition: AliasChange.Condition =
             switch condition {
@@ -86,8 +80,16 @@ extension Store {
             case .names(let version): .names(version)
             }
         var change = AliasChange(name: name, alias: alias, step, if: condition)
-        change.allowsIncomplete = allowsIncomplete
-        let outcome = try await router.command(.alias(change), deadline: deadline)
+        var outcome: Outcome
+        do throws(HoldfastError) {
+            outcome = try await router.command(.alias(change), deadline: deadline)
+        } catch {
+            // This is the only such refusal of a valid command. A cluster that never gives it cannot read the other one.
+            let isValid = Command.alias(change).refusal == nil
+            guard allowIncomplete, isValid, error.code == .invalidArgument else { throw error }
+            change.allowsIncomplete = true
+            outcome = try await router.command(.alias(change), deadline: deadline)
+        }
         guard case .alias(let entry) = outcome else { throw HoldfastError.unexpected(outcome) }
         return ModelEvent(entry, of: name)
     }
