@@ -27,8 +27,6 @@ public struct PushWarning: Encodable, Sendable, Hashable {
         case noBase = "no-base"
         /// The push could not make one of its checks.
         case notChecked = "not-checked"
-        /// The version is published, but the older ones could not be deleted.
-        case notDeleted = "not-deleted"
         /// A copy has become the newest checkpoint of a folder that had another one.
         case folderMoved = "folder-moved"
         /// The version exists with the same files, but the label `folder` that was asked for does not lead to it.

@@ -9,9 +9,6 @@ struct KeepOptions: ParsableArguments {
     var keep: Int?
     @Flag(help: "With --keep: free their bytes at once. Nobody can undelete them.")
     var now = false
-    /// For the Python package, where a push that raises has published nothing.
-    @Flag(help: .hidden)
-    var keepWarns = false
 
     func validate() throws {
         if let keep, keep < 1 { throw ValidationError("--keep must be 1 or more. Leave it out to keep all versions.") }
@@ -28,8 +25,8 @@ struct KeepOptions: ParsableArguments {
             }
         } catch var error as HoldfastError {
             error.message = "\(result.model.reference) is published, but older versions may be left. \(error.message)"
-            guard keepWarns else { throw error }
-            report.result.warnings.append(PushWarning(.notDeleted, error.message))
+            error.details["published"] = "\(result.model.reference)"
+            throw error
         }
         return report
     }

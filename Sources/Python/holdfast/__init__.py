@@ -11,7 +11,8 @@ The program `holdfast` does the work, in child processes that end with Python. W
 """
 
 from ._errors import (AlreadyExists, Compacted, Conflict, Corrupted, Error, Fenced, Incompatible, InvalidArgument,
-                      NotFound, OutcomeUnknown, PermissionDenied, ResourceExhausted, Unauthenticated, Unavailable)
+                      KeepFailed, NotFound, OutcomeUnknown, PermissionDenied, ResourceExhausted, Unauthenticated,
+                      Unavailable)
 from ._follow import Following
 from ._model import Model
 from ._opening import connect, open
@@ -21,8 +22,8 @@ from ._watch import Watch
 
 __all__ = [
     "AliasMove", "AlreadyExists", "Change", "Compacted", "Conflict", "Corrupted", "Entry", "Error", "Fenced",
-    "Follower", "Following", "Incompatible", "InvalidArgument", "Model", "NotFound", "OutcomeUnknown", "Part",
-    "PermissionDenied", "ResourceExhausted", "Rollout", "Serving", "Store", "TensorInfo", "Unauthenticated",
+    "Follower", "Following", "Incompatible", "InvalidArgument", "KeepFailed", "Model", "NotFound", "OutcomeUnknown",
+    "Part", "PermissionDenied", "ResourceExhausted", "Rollout", "Serving", "Store", "TensorInfo", "Unauthenticated",
     "Unavailable", "Version", "Watch", "connect", "open",
 ]
 

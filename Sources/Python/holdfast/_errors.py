@@ -92,6 +92,13 @@ class Incompatible(Error):
     code = "incompatible"
 
 
+class KeepFailed(Error):
+    """The version `details["published"]` is published, but `keep` may have left older ones. `code` says why.
+
+    It has no other kind, so a loop that repeats a push after Unavailable does not publish twice.
+    """
+
+
 _KINDS: dict[str, type[Error]] = {
     **dict.fromkeys(["notLeader", "overloaded", "deadlineExceeded", "sessionExpired"], Unavailable),
     **{kind.code: kind for kind in (InvalidArgument, NotFound, Conflict, AlreadyExists, PermissionDenied, Unavailable,
@@ -142,6 +149,7 @@ def error_from(document: Mapping[str, Any]) -> Error:
             message = f"{message.removesuffix(command)}Store.{method}()"
     if code == Unauthenticated.code and command.startswith("holdfast login add "):
         message += "\nOr give a token to connect()."
-    error = _KINDS.get(code, Error)(plain(message), details)
+    kind = KeepFailed if "published" in details else _KINDS.get(code, Error)
+    error = kind(plain(message), details)
     error.code = code
     return error

@@ -77,8 +77,8 @@ class Store:
 
         A standby gets the new version as its difference to the newest one of NAME, or to `base`, such as the model
         that a fine-tune began with. With `keep`, all but the newest so many versions are then deleted, except those
-        with an alias. Their bytes are freed after a day, or at once with `now`. If that fails, the push only
-        logs a warning, because it has published.
+        with an alias. Their bytes are freed after a day, or at once with `now`. If that fails, the version is
+        published all the same, and the push raises KeepFailed.
         """
         texts, options = _publishing(labels, message, keep, now)
         options += option("base", base and _text(base)) + _taking(follow_links, allow_credentials)
@@ -402,7 +402,7 @@ def _publishing(labels: Mapping[str, object] | None, message: str | None, keep: 
     if any("=" in key for key in texts):
         raise InvalidArgument("The key of a label cannot have '='.")
     options = option("message", message) + option("label", *(f"{key}={text}" for key, text in texts.items()))
-    return texts, options + option("keep", keep) + ["--keep-warns"] * (keep is not None) + ["--now"] * now
+    return texts, options + option("keep", keep) + ["--now"] * now
 
 
 def _text(reference: Reference) -> str:

@@ -106,12 +106,20 @@ def parts():
     assert (pathlib.Path("m/c").read_text(), pathlib.Path("m/notes").read_text(), logged) == ("2", "1", [])
 
     # This token may not free bytes at once.
-    store.push("m", {"a": [3]}, keep=1, now=True)
+    def published_by(call, *arguments, **options):
+        try:
+            call("m", *arguments, keep=1, now=True, **options)
+        except holdfast.KeepFailed as error:
+            assert "is published, but" in str(error) and error.code == "permissionDenied", error
+            return error.details["published"]
+        return None
+
+    assert published_by(store.push, {"a": [3]}) == store.resolve("m").reference
     with raises(holdfast.InvalidArgument, "needs the argument attempt"):
         store.push_part("m", {"a": [4]}, folder="next", part=0)
     store.push_part("m", {"a": [4]}, folder="next", part=0, attempt="third")
-    store.commit("m", folder="next", parts=1, keep=1, now=True)
-    assert len(store.versions("m")) == 3 and ["older versions may be left" in each for each in logged] == [True] * 2
+    assert published_by(store.commit, folder="next", parts=1) == store.resolve("m").reference
+    assert len(store.versions("m")) == 3
 
     cut = {"optimizer.pt": b"PK\3\4" + bytes(99)}
     with raises(holdfast.InvalidArgument, "allow_incomplete=True"):
