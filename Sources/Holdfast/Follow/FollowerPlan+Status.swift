@@ -35,7 +35,9 @@ extension FollowerPlan {
             && (!owesCommand || setbacks[Setbacks.owed] != nil)
         status.preparedRoot = goal?.next.flatMap { whole[$0.root] == nil ? nil : $0.root }
         status.error = (problem ?? setbacks.error(among: setbackKeys) ?? health.failure)?.message
-        if let wanted, isBarred(wanted) { status.error = status.error ?? position.refusal?.reason }
+        if let wanted, isBarred(wanted), status.error == nil {
+            status.error = position.refusal?.reason ?? Self.lackOfCommand
+        }
         let fetched = (arriving ?? fetch?.fetch.version).flatMap { $0.identity == goal?.next?.identity ? nil : $0 }
         status.fetching = (overtaken?.version ?? fetched)?.version
         guard let rollout = goal?.rollout, !settings.endsWhenReady else { return status }

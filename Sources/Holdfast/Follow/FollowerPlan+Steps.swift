@@ -100,7 +100,8 @@ extension FollowerPlan {
                     .notice,
                     "The command has not succeeded for \(settings.model)@\(current.version), which is in force.")
             }
-            duty = wanted.map { $0.identity != current.identity } == true ? .retreat(nil) : .trial
+            let isLeft = wanted.map { $0.identity != current.identity } == true
+            duty = isLeft || awaitsCommand(current.identity) ? .retreat(nil) : .trial
             if let refusal = position.refusal, refusal.identity == current.identity {
                 duty = .retreat((current, HoldfastError(.preconditionFailed, refusal.reason)))
             }
@@ -177,7 +178,7 @@ extension FollowerPlan {
 
     private mutating func announce(_ version: ServedVersion) {
         guard told.served != version.identity else { return }
-        if let wanted, isBarred(wanted), let refusal = position.refusal {
+        if let wanted, isBarred(wanted), let refusal = position.refusal, refusal.identity == wanted.identity {
             tell(.notice, "The alias names version \(wanted.version), but that was refused here. \(refusal.reason)")
         }
         let cost = whole[version.root] ?? (0, 0)
@@ -223,6 +224,9 @@ extension FollowerPlan {
     private mutating func tellNews(now: Time) {
         if let problem, isOnItsOwn(now: now), reportedCodes.insert(problem.code).inserted {
             tell(.waiting, problem.message, code: problem.code)
+        }
+        if let wanted, awaitsCommand(wanted.identity), told.complaints.insert(Self.lackOfCommand).inserted {
+            tell(.notice, Self.lackOfCommand)
         }
         guard now >= due.quiet else { return }
         guard let next = goal?.next, let cost = whole[next.root] else { return told.prepared = nil }

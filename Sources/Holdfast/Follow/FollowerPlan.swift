@@ -118,6 +118,11 @@ struct FollowerPlan {
         case announce
     }
 
+    /// Why a guest takes no new version.
+    static let lackOfCommand =
+        "New versions wait for this directory's follower with --exec or --check, which does not run. Start it again. "
+        + "To do without it, follow in a new directory."
+
     /// After this time without an answer, the version on disk is ready.
     static let patience = Duration.seconds(3)
     /// Reports and removals wait so long after a switch, while other followers need the processors to switch too.
@@ -204,9 +209,16 @@ struct FollowerPlan {
 
     var owesCommand: Bool { settings.hasCommand && position.isCommandOwed }
 
+    /// Whether this version must wait for the directory's own follower. A guest's readers would serve it at once, so a
+    /// guest takes only what that follower has accepted.
+    func awaitsCommand(_ identity: String) -> Bool {
+        settings.isGuest && isStandIn && position.needsReader(identity)
+    }
+
     /// A stand-in must not take a version that the directory's command has refused. An init container also avoids a
     /// version that a reader has refused, because no reader runs yet to check it again.
     func isBarred(_ version: ModelVersion) -> Bool {
+        if awaitsCommand(version.identity) { return true }
         guard let refusal = position.refusal, refusal.identity == version.identity else { return false }
         if settings.endsWhenReady { return served != nil && (refusal.isOfReader || isStandIn) }
         return isStandIn && !refusal.isOfReader

@@ -98,9 +98,9 @@ private typealias Bench = FollowerBench
         #expect(bench.plan.status.error == nil)
     }
 
-    @Test func `a guest leaves what the command has refused, and the command tries what the guest has taken`() {
+    @Test func `a guest takes only versions that the command has accepted`() {
         var bench = Bench.serving()
-        bench.failing = [2, 3]
+        bench.failing = [2]
         bench.move(to: 2)
         bench.run(9)
         (bench.settings.hasCommand, bench.settings.isGuest) = (false, true)
@@ -109,12 +109,27 @@ private typealias Bench = FollowerBench
         #expect(bench.current == 1 && bench.plan.status.error != nil)
         bench.move(to: 3)
         bench.run(20)
-        #expect(bench.current == 3)
+        #expect(bench.current == 1 && bench.plan.status.error != nil)
         (bench.settings.hasCommand, bench.settings.isGuest) = (true, false)
         bench.restart()
-        bench.run(6)
-        // Readers have had it already, and the version before it may be one that was rolled back.
-        #expect(bench.current == 3 && bench.commands.last == 3 && bench.plan.status.error != nil)
+        bench.run(20)
+        #expect(bench.engine == "3")
+        (bench.settings.hasCommand, bench.settings.isGuest) = (false, true)
+        bench.restart()
+        bench.move(to: 1, isRollback: true)
+        bench.run(20)
+        #expect(bench.current == 1)
+    }
+
+    @Test func `a guest takes back a version whose command has killed the follower`() {
+        var bench = Bench.serving()
+        bench.hanging = [2]
+        bench.move(to: 2)
+        bench.run(20)
+        (bench.settings.hasCommand, bench.settings.isGuest) = (false, true)
+        bench.restart()
+        bench.run(100)
+        #expect(bench.current == 1 && bench.announced == [1, 1])
     }
 
     @Test func `a guest takes no rollout for a command that has died, and no version whose retry was cut off`() {
