@@ -257,14 +257,16 @@ package struct Catalog: Sendable {
     }
 
     /// The first revision of each gap after these backups. What lies before a timeline's oldest piece is no gap, because
-    /// the retention removes it.
-    package func gaps(after backups: [BackupManifest]) -> [UInt64] {
+    /// the retention removes it. Nor does a gap count that a backup has ended before `since`, the oldest kept moment.
+    package func gaps(after backups: [BackupManifest], since: UInt64) -> [UInt64] {
         Dictionary(grouping: backups, by: \.timeline).flatMap { timeline, own in
             let (name, revisions) = (timeline.name, own.map(\.revision).sorted())
-            let first = pieces.filter { $0.timeline == name }.map(\.through).min()
+            let first = pieces.filter { $0.timeline == name }.map(\.after).min()
+            let expired = self.backups(of: timeline.owner).filter { $0.time < since }.map(\.revision).max() ?? 0
             return zip(revisions, revisions.dropFirst() + [.max]).compactMap { revision, next -> UInt64? in
-                guard let first, first <= next else { return nil }
+                guard let first, first <= revision else { return nil }
                 let reach = chain(in: timeline, from: revision).last?.through ?? revision
+                guard reach >= expired else { return nil }
                 let isLast = revision == self.backups.last { $0.timeline == timeline }?.revision
                 // The archive may also just lag behind a backup.
                 return (next == .max ? isLast : reach < next) && goesBeyond(reach, in: timeline) ? reach + 1 : nil

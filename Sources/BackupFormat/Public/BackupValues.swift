@@ -279,7 +279,7 @@ public struct BackupVerdict: Codable, Sendable {
     /// Whether damage in the archive has taken some moments away.
     public var hasDamagedArchive = false
     /// The revisions at which gaps in the archive begin; nil for none. A gap comes from a paused schedule or a lost piece.
-    /// Revisions before the oldest piece do not count.
+    /// Revisions before the oldest piece, and moments that the schedule no longer keeps, do not count.
     public var archiveGaps: [Revision]?
     /// The version that a drill has loaded.
     public var loadedModel: String?
@@ -308,7 +308,10 @@ public struct BackupVerdict: Codable, Sendable {
     }
 
     /// Whether nothing is wrong.
-    public var hasPassed: Bool { !hasFoundDamage && lackingVersions == nil }
+    public var hasPassed: Bool { areBackupsWhole && archiveGaps == nil }
+
+    /// Whether nothing is wrong, except perhaps for gaps between the backups.
+    package var areBackupsWhole: Bool { !hasFoundDamage && lackingVersions == nil }
 
     package var hasFoundDamage: Bool { !failed.isEmpty || hasDamagedArchive }
 }

@@ -384,6 +384,7 @@ final class BackupKeeper: Sendable {
         let verification = Verification(
             repository: repository, owner: isAsked && level != .drill ? nil : owner,
             sampleBytes: schedule.sampleBytes > 0 ? schedule.sampleBytes : BackupSchedule().sampleBytes,
+            keepMomentsSeconds: schedule.keepMomentsSeconds,
             scratch: node.directory.layout.backupWork + "/drill-" + name,
             rate: schedule.bytesPerSecond > 0 ? SendRate(bytesPerSecond: schedule.bytesPerSecond) : nil,
             progress: meter,
@@ -398,15 +399,18 @@ final class BackupKeeper: Sendable {
             }
             return verdict
         }
-        let fault = verdict.hasFoundDamage ? "A check has found damaged backups." : "A drill has lacked some models."
+        let fault =
+            verdict.hasFoundDamage
+            ? "A check has found damaged backups."
+            : verdict.areBackupsWhole ? "A check has found a gap in the archive." : "A drill has lacked some models."
         node.log(
             verdict.hasPassed ? .notice : .error, verdict.hasPassed ? "The backups have passed a check." : fault,
             ["repository": name, "level": verdict.level.rawValue, "damaged": verdict.failed.keys.sorted().inWords])
         if let warning = verdict.warning { node.log(.warning, warning, ["repository": name]) }
-        if level == .drill, verdict.warning == nil || !verdict.hasPassed {
+        if level == .drill, verdict.warning == nil || !verdict.areBackupsWhole {
             state.withLock {
-                if verdict.hasPassed { $0.standing.drillsPassed += 1 } else { $0.standing.drillsFailed += 1 }
-                if verdict.hasPassed { $0.standing.drillMilliseconds = verdict.milliseconds }
+                if verdict.areBackupsWhole { $0.standing.drillsPassed += 1 } else { $0.standing.drillsFailed += 1 }
+                if verdict.areBackupsWhole { $0.standing.drillMilliseconds = verdict.milliseconds }
             }
         }
         try await catalog()

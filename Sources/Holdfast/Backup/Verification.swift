@@ -13,6 +13,8 @@ struct Verification: Sendable {
     var owner: Lineage?
     /// How much a sample reads.
     var sampleBytes = BackupSchedule().sampleBytes
+    /// How far back the archive must have every moment.
+    var keepMomentsSeconds = BackupSchedule().keepMomentsSeconds
     /// A directory that a drill may make and remove.
     let scratch: String
     /// Whether the repository may be a copy, so that its earlier proofs no longer count.
@@ -43,7 +45,10 @@ struct Verification: Sendable {
         if let id { backups = [try catalog.backup(id)] }
         if backups.isEmpty { _ = try catalog.candidates(owner: owner) }
         var verdict = BackupVerdict(level: level)
-        if level > .metadata, case let gaps = catalog.gaps(after: backups), !gaps.isEmpty { verdict.archiveGaps = gaps }
+        if level > .metadata {
+            let gaps = catalog.gaps(after: backups, since: time - min(time, keepMomentsSeconds * 1_000))
+            if !gaps.isEmpty { verdict.archiveGaps = gaps }
+        }
         var cursor: String?
         if level == .drill {
             if id == nil, owner.map(catalog.backups(of:))?.isEmpty ?? true {

@@ -138,18 +138,18 @@ struct BackupVerify: AsyncParsableCommand {
                 + "The check \(verdict.readBytes > 0 ? "read \(Units.bytes(verdict.readBytes)) in" : "took") \(Units.seconds(Double(verdict.milliseconds) / 1e3))."
         ]
         if let warning = verdict.warning { lines.append("WARNING: \(warning)") }
-        if verdict.level == .drill, verdict.hasPassed {
+        if verdict.level == .drill, verdict.areBackupsWhole {
             lines.append(
                 "The copy had the recorded hash\(verdict.loadedModel.map { ", loaded \($0)," } ?? "") and took a write."
             )
         }
-        if let count = verdict.excludedVersions, verdict.hasPassed {
+        if let count = verdict.excludedVersions, verdict.areBackupsWhole {
             let found = verdict.versionsInBucket.map { "The drill found \($0) of them in the bucket." }
             lines.append(
                 "The backup leaves out \(Report.count(count, "version")). "
                     + (found ?? "The drill has no key of a bucket, so it proves nothing about them."))
         }
-        if let versions = verdict.uncheckedVersions, verdict.hasPassed {
+        if let versions = verdict.uncheckedVersions, verdict.areBackupsWhole {
             lines.append(
                 "WARNING: The drill has restored the newest moment. A restore of this backup alone may lack "
                     + Self.some(versions))
@@ -167,9 +167,10 @@ struct BackupVerify: AsyncParsableCommand {
         }
         if let gaps = verdict.archiveGaps {
             lines.append(
-                "WARNING: The archive has \(Report.count(gaps.count, "gap")), so some moments cannot be "
+                "INCOMPLETE: The archive has \(Report.count(gaps.count, "gap")), so some moments cannot be "
                     + "restored. Somebody paused the schedule, or the repository has lost pieces. See: holdfast backup list"
             )
+            lines.append("The check fails until the schedule no longer keeps those moments (--keep-moments).")
         }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
         if verdict.hasFoundDamage {

@@ -237,8 +237,8 @@ def test_a_check_names_a_gap_between_two_backups(world):
         eventually("the status showed the damage", lambda: site.condition("backup-damaged"))
     for name in pieces:
         place.write(name, None)
-    same(site.json("backup", "verify")["archiveGaps"], [first], "the gaps are")
-    site("backup", "verify", says="WARNING: The archive has 1 gap")
+    same(site.json("backup", "verify", status=1)["archiveGaps"], [first], "the gaps are")
+    site("backup", "verify", status=1, says="INCOMPLETE: The archive has 1 gap")
 
 
 def test_a_check_names_a_gap_before_a_switchover(world):
@@ -253,7 +253,7 @@ def test_a_check_names_a_gap_before_a_switchover(world):
     same(new.json("backup", "verify").get("archiveGaps"), None, "the gaps of a whole archive are")
     for name in pieces:
         place.write(name, None)
-    same(new.json("backup", "verify")["archiveGaps"], [first], "the gaps are")
+    same(new.json("backup", "verify", status=1)["archiveGaps"], [first], "the gaps are")
 
 
 def test_a_switchover_leaves_no_gap_before_the_last_backup(world):
