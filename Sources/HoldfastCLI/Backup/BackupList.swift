@@ -118,8 +118,8 @@ struct BackupList: AsyncParsableCommand {
         for range in catalog.ranges.suffix(Screen.isWide ? .max : 8) {
             guard let first = range.givenUpFromRevision, let backup = range.lastBackup else { continue }
             lines.append(
-                "Revisions \(first) to \(range.throughRevision), archived until "
-                    + "\(Units.time(milliseconds: range.keysUntilMilliseconds)), were given up in a forced promotion. To "
+                "A forced promotion gave up the last writes of the old primary. Of these, the repository has revisions "
+                    + "\(first) to \(range.throughRevision), until \(Units.time(milliseconds: range.keysUntilMilliseconds)). To "
                     + "get their keys: holdfast backup extract \(backup) --revision \(range.throughRevision) --keys PREFIX --dry-run"
             )
         }
