@@ -44,7 +44,7 @@ import Testing
             .snapshotBytesPerSecond,
             .scrubMilliseconds, .scrubBytesPerSecond, .historyMilliseconds, .auditMilliseconds,
         ]
-        let lines = names.enumerated().map { "\($1.rawValue): \(1001 + $0)" }
+        let lines = names.enumerated().map { "\($1.rawValue): \(100_000_001 + $0)" }
         let text = "data: /d\n" + lines.joined(separator: "\n")
         let found = try ServeSettings(flags: [:], environment: [:], file: text, fileName: "f").configuration()
         let values = [
@@ -53,7 +53,7 @@ import Testing
             found.logEntriesMax, found.absenceMilliseconds, found.snapshotBytesPerSecond,
             found.scrubMilliseconds, found.scrubBytesPerSecond, found.historyMilliseconds, found.auditMilliseconds,
         ]
-        #expect(values == names.indices.map { 1001 + $0 })
+        #expect(values == names.indices.map { 100_000_001 + $0 })
     }
 
     @Test func anUnknownNameInTheFileIsRefusedWithItsLine() {
@@ -97,6 +97,20 @@ import Testing
                 _ = try (settings.configuration(), settings.diskKey())
             }
             #expect(failure?.error.message.contains(origin) == true)
+        }
+    }
+
+    @Test func `a forgotten unit does not shorten how long things are kept`() throws {
+        let names: [ServeSettings.Name] = [
+            .historyMilliseconds, .auditMilliseconds, .bucketGraceMilliseconds, .bucketGraceMillisecondsMax,
+        ]
+        for name in names {
+            func read(_ text: String) throws -> Int? {
+                try ServeSettings(flags: [name: text], environment: [:]).number(name)
+            }
+            #expect(throws: Failure.self) { try read("730") }
+            #expect(try read("730ms") == 730)
+            #expect(try read("86400000") == 86_400_000)
         }
     }
 

@@ -11,9 +11,9 @@ QUICK = {"bucketDelayMilliseconds": 200, "bucketGraceMilliseconds": 7 * 86_400_0
          "bucketGraceMillisecondsMax": 90 * 86_400_000}
 # A running cluster must renew its hold within this time, also on a busy machine.
 GRACE_SECONDS = 6
-EXTENSIBLE = QUICK | {"bucketGraceMilliseconds": 1000 * GRACE_SECONDS}
+EXTENSIBLE = QUICK | {"bucketGraceMilliseconds": f"{GRACE_SECONDS}s"}
 # With this, no backup keeps what a mistake would delete.
-BRIEF = EXTENSIBLE | {"bucketGraceMillisecondsMax": 1000 * GRACE_SECONDS}
+BRIEF = EXTENSIBLE | {"bucketGraceMillisecondsMax": f"{GRACE_SECONDS}s"}
 
 
 def cached(node):

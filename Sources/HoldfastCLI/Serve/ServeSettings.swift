@@ -146,6 +146,11 @@ struct ServeSettings {
         property = try number(name) ?? property
     }
 
+    /// The settings that say how long the cluster keeps things.
+    private static let keptTimes: [Name] = [
+        .historyMilliseconds, .auditMilliseconds, .bucketGraceMilliseconds, .bucketGraceMillisecondsMax,
+    ]
+
     /// Nil if this setting is not given.
     func number(_ name: Name) throws(Failure) -> Int? {
         guard let value = values[name] else { return nil }
@@ -163,6 +168,12 @@ struct ServeSettings {
         guard let number = Int(value.text) ?? withUnit.flatMap({ Int(exactly: $0) }), number >= least else {
             let size = name.rawValue.contains("Bytes") ? " A size may have a unit, as in 500MB or 1.5GB." : ""
             throw .usage("\(value.origin) is '\(value.text)'. It must be a whole number of \(least) or more.\(size)")
+        }
+        // Somebody who means days or seconds would lose what is older, at once and for good.
+        if Self.keptTimes.contains(name), withUnit == nil, number < 86_400_000 {
+            throw .usage(
+                "\(value.origin) is '\(value.text)'. A time below a day needs its unit here, as in \(number)d or "
+                    + "\(number)ms.")
         }
         return number
     }

@@ -13,7 +13,7 @@ from harness.world import World
 
 
 def test_a_rule_that_expires_objects_is_refused_and_is_a_condition_if_it_comes_later(world: World) -> None:
-    site, liar = world.site(settings=QUICK | {"bucketGraceMilliseconds": 10_000}), world.liar()
+    site, liar = world.site(settings=QUICK | {"bucketGraceMilliseconds": "10s"}), world.liar()
     place = Bucket(liar, None, {})
     for_chunks = "<Rule><ID>tidy</ID><Status>Enabled</Status><Prefix>home/chunks/</Prefix>"
     liar.lifecycle = for_chunks + "<Expiration><Days>30</Days></Expiration></Rule>"

@@ -69,7 +69,7 @@ def test_a_backup_without_the_bytes_extends_the_grace_period_up_to_its_limit(wor
     copy.nodes[0].kill()
 
     limit = 2 * GRACE_SECONDS
-    site, home, names = owner_of(world, "m@1", settings=BRIEF | {"bucketGraceMillisecondsMax": 1000 * limit})
+    site, home, names = owner_of(world, "m@1", settings=BRIEF | {"bucketGraceMillisecondsMax": f"{limit}s"})
     names_only(site)
     begin = time.monotonic()
     site.delete("m@1")

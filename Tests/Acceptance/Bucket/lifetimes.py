@@ -16,7 +16,7 @@ from .excuses import GRACE_SECONDS_MAX, Freeing, Ledger, Life, chunks_in
 
 FILE_BYTES, CHUNK_BYTES_MAX, RUNNING_MAX = 20_000, 4 << 20, 3
 # A cache has room for one version of two files.
-SETTINGS = BRIEF | {"cacheBytes": 50_000, "bucketGraceMillisecondsMax": 1000 * GRACE_SECONDS_MAX}
+SETTINGS = BRIEF | {"cacheBytes": 50_000, "bucketGraceMillisecondsMax": f"{GRACE_SECONDS_MAX}s"}
 # A run has each of these steps, in an order that the seed chooses. A step first makes what it needs.
 STEPS = ("push", "push_again", "delete", "erase", "evict", "back_up_all", "back_up_names",
          "restore_all", "restore_names", "keep_image", "clone", "recover", "take_over", "take_over", "switch_over",

@@ -116,7 +116,7 @@ def test_an_emptied_bucket_is_filled_again_from_the_caches(world):
 
 def test_an_object_that_cannot_be_deleted_voids_no_upload(world):
     """The deletion fails again and again. Each chunk is put once, and the object goes when the server allows it."""
-    site = world.site(settings=QUICK | {"scrubMilliseconds": 500, "bucketGraceMilliseconds": 2000})
+    site = world.site(settings=QUICK | {"scrubMilliseconds": 500, "bucketGraceMilliseconds": "2s"})
     home = Home(site)
     locked = home.store(site, "locked@1")
     home.liar.hook = lambda request: "denied" if locked & set(request.names) else None

@@ -108,7 +108,7 @@ def test_a_clone_of_the_disk_stops_when_the_repository_has_another_history(world
 
 def expired_clone(world, meanwhile=lambda site: None):
     """A clone that is ahead of its original, and no longer has the hash of the revision that the original saved."""
-    site, place = world.site(settings={"historyMilliseconds": 1000, "auditMilliseconds": 1000}), world.folder()
+    site, place = world.site(settings={"historyMilliseconds": "1s", "auditMilliseconds": "1s"}), world.folder()
     site.adopt(place, "--keep-moments", 0)
     site.back_up()
     site("backup", "schedule", "pause")
