@@ -49,7 +49,6 @@ extension BackupService {
         naming.withLock { [wanted] in $0.isSettled = wanted == nil || wanted == timeline.owner }
         guard isInCharge, !isCopy || state.members.isQuorum(copies) else { return false }
         if let wanted {
-            guard state.featureVersion >= FeatureVersion.fourth else { return false }
             // Detached, so that the command does not carry the name of a caller who waits for the settings.
             try await Task.detached { [self] in try await propose(.rename(wanted)) }.result
                 .mapError(HoldfastError.init(wrapping:)).get()

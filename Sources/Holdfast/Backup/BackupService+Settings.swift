@@ -150,22 +150,12 @@ extension BackupService {
         }) {
             throw HoldfastError(.alreadyExists, "The cluster has this repository already. Add --name \(twin.key).")
         }
-        let mayPack = node.state.featureVersion >= FeatureVersion.fourth
-        if !mayPack, try await found?.isPacked == true {
-            throw HoldfastError(
-                .incompatible,
-                "The repository at \(address) is packed, which needs feature version \(FeatureVersion.fourth). Upgrade "
-                    + "all nodes first, or choose an empty place.")
-        }
-        if !mayPack, found == nil {
-            findings.append("Its backups are never packed, because the cluster has no feature version 4 yet.")
-        }
         let probe = try await vault.probe(beside: other, at: address) { (object) throws(HoldfastError) in
             if case .directory(let path) = address { try await requireShared(path, object: object, in: vault) }
         }
         let repository =
             if let found { found } else {
-                try await Repository.create(vault, at: address.description, isPacked: mayPack)
+                try await Repository.create(vault, at: address.description, isPacked: true)
             }
         return (repository.id, probe.deletes, probe.findings + findings)
     }

@@ -137,9 +137,7 @@ extension BucketService {
     private func findingsOfFirstLook(hasMoved: Bool, isForced: Bool) async throws(HoldfastError) -> [String] {
         try await node.replica.barrier(deadline: .now() + .seconds(10))
         let (record, end) = (try record(), NIODeadline.now() + .seconds(10))
-        while node.state.featureVersion >= FeatureVersion.fifth, renewal == nil, NIODeadline.now() < end,
-            await node.sleeps(.milliseconds(20))
-        {}
+        while renewal == nil, NIODeadline.now() < end, await node.sleeps(.milliseconds(20)) {}
         var findings = holdConditions.map { "WARNING: " + $0.text }
         var bad: UInt64 = 0
         do throws(ReplicaCore.Refusal) {

@@ -39,8 +39,7 @@ extension BucketService {
 
     /// Until a new leader has listed the records, it does not know what the last one has left undone.
     private var areRecordsUnknown: Bool {
-        node.leads && node.state.featureVersion >= FeatureVersion.fifth && node.state.bucket?.takesChunks == true
-            && keeper.recordedRevision == nil
+        node.leads && node.state.bucket?.takesChunks == true && keeper.recordedRevision == nil
     }
 
     /// Whether the leader among these members has brought the records of all changed versions up to date.
@@ -145,12 +144,10 @@ extension BucketService {
         // A version also waits for its record.
         guard let record = node.state.bucket, record.takesChunks else { return sum }
         var versions = uploads.count { $0.revision != nil }
-        if node.state.featureVersion >= FeatureVersion.fifth {
-            versions += try await node.answering { () throws(ReplicaCore.Refusal) -> Int in
-                try await node.read { try record.awaitingRecords(in: $0).count }
-            }
-            if !areRecordsCurrent { versions = max(versions, 1) }
+        versions += try await node.answering { () throws(ReplicaCore.Refusal) -> Int in
+            try await node.read { try record.awaitingRecords(in: $0).count }
         }
+        if !areRecordsCurrent { versions = max(versions, 1) }
         return max(sum, UInt64(versions) * Self.recordBytesMin)
     }
 

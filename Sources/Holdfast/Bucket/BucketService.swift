@@ -118,7 +118,7 @@ final class BucketService: Sendable {
 
     /// Whether the last listing still counts. A new leader knows that only after it has looked for the cluster's hold.
     func isCurrent(by deadline: NIODeadline) async -> Bool {
-        while settings.holds, node.leads, node.state.featureVersion >= FeatureVersion.fifth, renewal == nil {
+        while settings.holds, node.leads, renewal == nil {
             guard .now() < deadline, await node.sleeps(.milliseconds(10)) else { return false }
         }
         return node.state.bucket?.listedAt != 0

@@ -91,18 +91,14 @@ enum ModelRequests {
                 totals: totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline
             ) { (publication) async throws(HoldfastError) in
                 publication.ifLatest = latest
-                if call.parts.state.now.featureVersion >= FeatureVersion.fifth {
-                    (publication.isCopy, publication.needsListing) = (asked.isCopy == true, asked.needsListing == true)
-                    // A commit always makes a version, because only a new one can have the label of its folder.
-                    (publication.ends, publication.reusesLatest) = (asked.ends, asked.ends == nil)
-                }
+                (publication.isCopy, publication.needsListing) = (asked.isCopy == true, asked.needsListing == true)
+                // A commit always makes a version, because only a new one can have the label of its folder.
+                (publication.ends, publication.reusesLatest) = (asked.ends, asked.ends == nil)
                 if asked.version == nil, try await needsOwnVersion(asked, call) {
                     publication.reusesLatest = false
                 }
                 try await call.inspect(&publication, allowingIncomplete: asked.allowIncomplete)
-                if asked.isRetired == true, call.parts.state.now.featureVersion >= FeatureVersion.fifth {
-                    publication.marks.isRetired = true
-                }
+                if asked.isRetired == true { publication.marks.isRetired = true }
             }
         }
         return ModelVersion(model)
@@ -145,8 +141,7 @@ enum ModelRequests {
                 limit: isShort ? RequestLimits.stemPage : limit, mustBeWhole: view.isShared && !isShort, at: point,
                 rows: view.rows)
             guard let found else { return nil }
-            let isFourth = try ModelReader.featureVersion(rows: view.rows) >= FeatureVersion.fourth
-            let includesFreed = isFourth && asked.includesFreed == true
+            let includesFreed = asked.includesFreed == true
             let shown = found.versions.filter { version in
                 (includesFreed || version.record.state != .freed)
                     && (version.fetched?.isPartial != true

@@ -114,7 +114,7 @@ extension ReadView {
                 wasPushed: { other throws(RowError) in try ModelReader.spelling(other, at: point, rows: rows).wasPushed
                 }
             )
-            home.keepsBranchesApart = try ModelReader.featureVersion(rows: rows) >= FeatureVersion.fifth
+            home.keepsBranchesApart = true
             home.revision = point.revision
             home.leap = try Leaps.last(before: .max, at: point, rows: rows)
             home.isLeapDue = try Leaps.isDue(rows: rows)

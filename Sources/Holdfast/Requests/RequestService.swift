@@ -179,11 +179,6 @@ final class RequestService: @unchecked Sendable {
         // Commands that this node proposes itself do not come over a connection.
         if reply.owner != nil || !sender.isMember { try checkAuthor(of: envelope.command, sender) }
         if let refusal = envelope.command.refusal { throw HoldfastError(refusal) }
-        if case .deletion(let asked) = envelope.command, asked.retires, replica.raft.role == .leader,
-            state.now.featureVersion < FeatureVersion.fourth
-        {
-            throw HoldfastError(.unavailable, "No version can be retired until every node runs this release.")
-        }
         if case .alias(let asked) = envelope.command, asked.allowsIncomplete, replica.raft.role == .leader,
             state.now.featureVersion < FeatureVersion.sixth
         {

@@ -114,25 +114,17 @@ def test_members_of_both_forms_serve_mend_and_convert(world):
 
 
 def test_packing_waits_for_the_upgrade_and_makes_room_on_a_full_disk(world):
-    """Before feature version 4, disks and repositories stay as 0.1.0 reads them. Unpacking stops at a full disk."""
+    """Before feature version 4, disks stay as 0.1.0 reads them. Unpacking stops at a full disk."""
     world("serve", "--data", world.path("node"), "--chunk-form", "small", status=64, says="raw or packed")
     site = world.site(settings=PACKED | {"featureVersionMax": 1})
     [node] = site.nodes
     site.publish("m@1", content=model(300_000))
     site("cluster", "scrub")
     same(chunks(node.directory, "*.p"), [], "the packed files are")
-    new = world.folder()
-    site("backup", "init", new.url, "--key", new.key, status="failure", says="feature version 4")
-    old = Folder(world.path("repository"), new.key)
-    site.adopt(old)
 
     with_fillable_disks(site)
     wait_for_features(site)
     site.publish("m@2", content=model(300_000))
-    site.back_up()
-    same(old.format, 1, "the format of the old repository is")
-    old.holding(site.state.models["m@1"]["config.json"])
-    expect(extract(world, old, "m@2") == site.state.models["m@2"], "the script gave other files")
 
     script = node.process.args[0]
     fill(site, node)

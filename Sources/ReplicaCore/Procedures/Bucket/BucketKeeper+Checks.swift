@@ -211,7 +211,7 @@ extension BucketKeeper {
             noted = node.now
             try await propose(.read(next), record)
         }
-        if isPaced, hasMarks, record.takesChunks {
+        if isPaced, record.takesChunks {
             // `keepRecording` reports a record that must stay damaged. It must not keep this round from its end.
             _ = try await unlessUnreadable { () throws(Refusal) in
                 for name in try await updateRecords(record, bucket, verifies: true) {

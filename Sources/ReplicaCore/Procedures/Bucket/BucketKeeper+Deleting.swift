@@ -14,7 +14,7 @@ extension BucketKeeper {
         await whileLeading("delete objects in the bucket", every: settings.sweepMilliseconds, rests: true) {
             record, failures throws(Refusal) in
             do throws(Refusal) {
-                if hasMarks, settings.knowsGrace, record.takesChunks { try await deleteDue(record) }
+                if settings.knowsGrace, record.takesChunks { try await deleteDue(record) }
                 host.noteSweep(nil)
             } catch {
                 if failures > 0, error.isAboutBucket { host.noteSweep(error) }

@@ -26,7 +26,7 @@ extension BucketKeeper {
         await whileLeading("renew its hold in the bucket", every: settings.holdMilliseconds) { _, _ in
             [host.isImporting ? 1 : 0]
         } work: { record, failures throws(Refusal) in
-            guard hasMarks, let term = node.ledTerm else { return }
+            guard let term = node.ledTerm else { return }
             if holder.place != [record.number, term] {
                 holder = Holder(place: [record.number, term], id: host.random())
             }

@@ -12,7 +12,7 @@ extension BucketKeeper {
         } work: { record, failures throws(Refusal) in
             let (term, begun, scope) = (node.ledTerm, milliseconds, comparisonScope(record))
             let revision = node.state.applied.revision
-            guard hasMarks, record.takesChunks else {
+            guard record.takesChunks else {
                 writers.noteBehind(since: nil, in: term)
                 writers.unrecordedDeletions = []
                 return host.noteRecording(nil)

@@ -69,24 +69,22 @@ extension BucketKeeper {
         async throws(Refusal) -> Bool
     {
         // A clone would see no trace of a cluster without a hold, and could purge what that one has evicted.
-        if hasMarks, settings.holds, node.state.bucket?.objects == 0 { try await awaitFirstHold(record, bucket) }
-        let (now, hasMarks) = (try await confirm(record, bucket).record, hasMarks)
+        if settings.holds, node.state.bucket?.objects == 0 { try await awaitFirstHold(record, bucket) }
+        let now = try await confirm(record, bucket).record
         // Keeps (1).
         let objects = chunks.map { BucketObject(chunk: $0.id, generation: now.generation, random: host.random()) }
-        if hasMarks, try await !propose(.intend(objects), now) { throw .bucketChanged }
+        if try await !propose(.intend(objects), now) { throw .bucketChanged }
         // A put that cannot be read back still takes space.
         let window = now.trouble.isEmpty ? await bucket.window(for: chunks.map(\.id)) ?? settings.window : 1
         let (rows, failure) = await Array(zip(objects, chunks)).gather(window: window) {
             object, chunk throws(Refusal) in try await bucket.store(object, from: chunk.source)
         }
-        if !rows.isEmpty, try await propose(hasMarks ? .keep(rows) : .stored(batch: now.batches, rows), now),
-            failure == nil, !now.trouble.isEmpty
-        {
+        if !rows.isEmpty, try await propose(.keep(rows), now), failure == nil, !now.trouble.isEmpty {
             try await propose(.trouble(""), now)
         }
         if let failure { throw failure }
         // An erasure would wait for the puts that have not begun, because no disk had their chunks any more.
-        if hasMarks, rows.count < objects.count {
+        if rows.count < objects.count {
             try await propose(.abandon(objects.filter { object in !rows.contains { $0.object == object } }), now)
         }
         return !rows.isEmpty
@@ -105,10 +103,10 @@ extension BucketKeeper {
             guard page.chunks.isEmpty, first > 0 || page.next != nil else { return }
             next = page.next
         }
-        if hasMarks, let bucket, let version = try await version(of: upload.id, number: upload.number, record) {
+        if let bucket, let version = try await version(of: upload.id, number: upload.number, record) {
             // `keepRecording` reports such a record, which must not keep other versions from being stored.
             _ = try await unlessUnreadable { () throws(Refusal) in try await writeRecord(of: version, record, bucket) }
-        } else if hasMarks, let bucket {
+        } else if let bucket {
             for orphan in try await orphanedVersions(record) where orphan.record.upload == upload.id {
                 try await recordOrphan(orphan, isStored: true, record, bucket)
             }

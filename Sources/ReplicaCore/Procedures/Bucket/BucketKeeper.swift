@@ -14,7 +14,7 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
     var node: Host.Node { host.node }
     var settings: BucketSettings { ownSettings.following(node.state) }
     var milliseconds: UInt64 { node.now / 1_000_000 }
-    /// Until every member knows marks, the leader only stores and checks.
+    /// False only for an old store or backup, until its feature version has risen. The leader's jobs wait for that.
     var hasMarks: Bool { node.state.featureVersion >= FeatureVersion.fifth }
 
     /// - Parameter writers: the same for all keepers of a node.
@@ -51,7 +51,7 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
             let state = node.state
             // A status waits for a new leader's first look at the holds.
             pause = settings.tickMilliseconds * (state.bucket == nil ? 10 : 3)
-            guard let term = node.ledTerm, let record = state.bucket else { continue }
+            guard let term = node.ledTerm, let record = state.bucket, hasMarks else { continue }
             pause = settings.tickMilliseconds
             var now = [term, record.number, record.era, record.secrets.high, UInt64(state.featureVersion)]
             now += [record.isLeaving ? 1 : 0, record.isOwn ? 1 : 0, settings.graceMilliseconds]
