@@ -140,6 +140,8 @@ public struct BackupRepository: Codable, Sendable {
         public var lackingVersions: Int?
         /// The lifecycle rule of the bucket that deletes objects of the backups, in quotes.
         public var expiringRule: String?
+        /// True if the repository is on the disk of the only node's data, and nil otherwise.
+        public var sharesDisk: Bool?
         package var holdings: [BackupHolding]?
         /// True if the newest backup leaves out every model, and else nil.
         package var isWithoutModels: Bool?

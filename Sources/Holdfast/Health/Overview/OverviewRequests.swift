@@ -19,7 +19,7 @@ enum OverviewRequests {
                         name: repository.name, newestMilliseconds: repository.standing.newestMilliseconds,
                         provenMilliseconds: proven[BackupLevel.existence.rawValue],
                         restoredMilliseconds: proven[BackupLevel.drill.rawValue],
-                        isWithoutModels: found.isWithoutModels(repository))
+                        isWithoutModels: found.isWithoutModels(repository), sharesDisk: repository.standing.sharesDisk)
                 }
                 let names = found.versions.map(\.name).filter { rights.allows(.model(.pull, $0)) }
                 let models = Overview.Holdings.Models(names: Set(names).count, versions: names.count)

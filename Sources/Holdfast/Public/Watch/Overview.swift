@@ -54,6 +54,8 @@ public struct Overview: Codable, Sendable {
             public var restoredMilliseconds: UInt64?
             /// Whether its backups have only the names of models.
             public var isWithoutModels: Bool?
+            /// True if it is on the disk of the only node's data, and nil otherwise.
+            public var sharesDisk: Bool?
         }
 
         /// The sum of all `VersionCopies`. A name is `NAME@VERSION`, or `(hidden)` if the caller may not see it. The
