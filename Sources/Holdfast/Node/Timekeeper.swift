@@ -18,15 +18,8 @@ struct Timekeeper: Sendable {
     var isInCharge: Bool { node.ledTerm == node.state.applied.term && !node.commands.isQuarantined }
 
     func spans() async throws(ReplicaCore.Refusal) -> Spans {
-        let state = node.state
-        let isStored = state.featureVersion >= FeatureVersion.sixth
-        let times =
-            isStored
-            ? state.keptTimes.atLeast(try await node.read { try KeptTimes.shared(in: $0) }) : configuration.keptTimes
-        let hasDefaults = isStored ? !times.isInherited : configuration.isServer
-        return Spans(
-            history: times.history ?? (hasDefaults ? KeptTimes.historyDefault : nil),
-            audit: times.audit ?? (hasDefaults ? KeptTimes.auditDefault : nil))
+        let stored = try await node.storedSpans()
+        return stored ?? Spans(configuration.keptTimes, hasDefaults: configuration.isServer)
     }
 
     /// Settles the times whenever this member begins to lead or another one connects, until the task is cancelled.
@@ -72,6 +65,24 @@ struct Timekeeper: Sendable {
         if case .refused(let refusal) = try await node.propose(.audit(.retain(times)), patience: .seconds(10)) {
             throw refusal
         }
+    }
+}
+
+extension Timekeeper.Spans {
+    fileprivate init(_ times: KeptTimes, hasDefaults: Bool) {
+        self.init(
+            history: times.history ?? (hasDefaults ? KeptTimes.historyDefault : nil),
+            audit: times.audit ?? (hasDefaults ? KeptTimes.auditDefault : nil))
+    }
+}
+
+extension NodeServices {
+    /// The times that the cluster has stored; nil below the feature version that stores them.
+    func storedSpans() async throws(ReplicaCore.Refusal) -> Timekeeper.Spans? {
+        let now = state
+        guard now.featureVersion >= FeatureVersion.sixth else { return nil }
+        let times = now.keptTimes.atLeast(try await read { try KeptTimes.shared(in: $0) })
+        return Timekeeper.Spans(times, hasDefaults: !times.isInherited)
     }
 }
 

@@ -87,6 +87,7 @@ def test_the_status_follows_a_cluster_from_well_to_dead(world):
     dead = wait(site, "the quorum was missed", lambda found: "no-quorum" in found["condition"])
     same((dead["level"], dead["takesWrites"], list(dead["condition"])), ("critical", False, ["no-quorum"]), "it says")
     same(dead["holdings"]["models"]["names"], 2, "without a quorum, the models are")
+    same(dead["holdings"]["auditMilliseconds"], 366 * 86_400_000, "the audit trail is kept for")
     expect("Conditions.md#no-quorum" in screen(site, status=2), "the page is missing")
     leader.kill()
     same(look(site, HOLDFAST_ENDPOINT=leader.endpoint)["lines"], [], "without an answer, the lines are")

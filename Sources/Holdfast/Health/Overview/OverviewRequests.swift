@@ -27,6 +27,9 @@ enum OverviewRequests {
                     models: rights.allows(ModelRequests.list.access) ? models : nil, backups: backups,
                     maySeeBackups: rights.allows(BackupRequests.repositories.access), copies: found.summary(for: rights)
                 )
+                let services = call.parts.services
+                let spans = try await services.answering { () throws(Refusal) in try await services.storedSpans() }
+                (holdings.historyMilliseconds, holdings.auditMilliseconds) = (spans?.history, spans?.audit)
                 holdings.doubtfulNames = try await doubtfulNames(for: call)
                 return holdings
             }

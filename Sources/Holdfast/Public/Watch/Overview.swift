@@ -95,6 +95,10 @@ public struct Overview: Codable, Sendable {
         public var maySeeBackups: Bool
         /// Where the versions are; nil from a release before 0.3.0.
         public var copies: Copies?
+        /// How long the cluster keeps old values of keys; nil while it has stored no time.
+        public var historyMilliseconds: UInt64?
+        /// The same for the audit trail.
+        public var auditMilliseconds: UInt64?
         /// Names that may mean other weights than their readers think. `Overview.conditions` has them too.
         var doubtfulNames: [Condition]?
     }
