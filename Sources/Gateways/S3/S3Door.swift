@@ -73,7 +73,13 @@ struct S3Door: Sendable {
         if visit.method == .HEAD { return WebResponse(.ok, headers: ["x-amz-bucket-region": "us-east-1"]) }
         // An empty location means us-east-1.
         if visit.query["location"] != nil { return S3Document("LocationConstraint").response() }
-        return try await S3Listing(visit.query).answer(from: catalog, for: caller)
+        do {
+            return try await S3Listing(visit.query).answer(from: catalog, for: caller)
+        } catch var refusal as Refusal where refusal.status == .notFound {
+            // S3 has no other 404 for a listing. `s5cmd sync` takes any other code for an empty folder, and succeeds.
+            refusal.code = "NoSuchBucket"
+            throw refusal
+        }
     }
 
     private static var buckets: WebResponse {

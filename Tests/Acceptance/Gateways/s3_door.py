@@ -92,7 +92,7 @@ def test_s3_lists_and_reads_as_s3_does(world):
     same(listing(door, **{"max-keys": 0}), [], "a page of no keys")
     same(listing(door, prefix="m@1/\x01]]>"), [], "the keys with a prefix that XML cannot hold")
     for prefix in ("m@2/", "m@2", "m@0", "o/n@v", "n@1/", "n@", "n", "m/n/", "no such@", "no such@1/"):
-        same(code(door.get(f"/models?list-type=2&prefix={quote(prefix)}", status=404)), "NoSuchKey", prefix)
+        same(code(door.get(f"/models?list-type=2&prefix={quote(prefix)}", status=404)), "NoSuchBucket", prefix)
     for word, version in (("prod", b"m@1/"), ("latest", b"m@10/")):
         for path in (f"/m@{word}/x", f"/m@{word}/a-b", f"?prefix=m@{word}", f"?prefix=m@{word}/a/"):
             expect(version in door.get(f"/models{path}", status=404).body, f"{path} does not name its version")
