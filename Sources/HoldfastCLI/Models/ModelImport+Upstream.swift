@@ -48,6 +48,9 @@ extension ModelImport {
                 }
                 if let reference {
                     let found = try await hub.labelledFiles(of: name, at: revision, where: wants)
+                    var wholeness = Wholeness()
+                    wholeness.note(unusedIncludes: unmatched.map(\.0))
+                    if !incomplete.isAllowed, let refusal = wholeness.refusal { throw refusal }
                     var options = PushOptions(
                         version: reference.version, message: Upstream.message, labels: found.labels)
                     options.allowsCredentials = true  // The upstream has published these files already.

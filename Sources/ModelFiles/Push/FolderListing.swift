@@ -61,6 +61,9 @@ struct FolderListing: Sendable {
         files.sort { ModelPath.precedes($0.path, $1.path) }  // Keeps (1).
     }
 
+    /// The patterns of `include` that ask for something that is not there.
+    var unusedIncludes: [String] { selection.include.map(\.text).filter { !usedPatterns.contains($0) } }
+
     /// Names all that is not in the version, although the caller did not ask for that.
     var warnings: [PushWarning] {
         let unused = (selection.include + selection.exclude).map(\.text).filter { !usedPatterns.contains($0) }

@@ -50,6 +50,7 @@ package struct PushPlan: Sendable {
         for entry in listing.files { try add(entry, check) }
         wholeness = check.verdict()
         wholeness.note(missing: hubNotes.missingWeights, "from this download. Fetch the rest with 'hf download'.")
+        wholeness.note(unusedIncludes: listing.unusedIncludes)
         warnings += hubNotes.warnings
         try measure()
     }

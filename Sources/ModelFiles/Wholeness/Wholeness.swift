@@ -61,6 +61,12 @@ package struct Wholeness: Sendable {
             paths: Array(paths.prefix(InspectionLimits.findingsMax)))
     }
 
+    /// Notes the patterns that ask for files and have found none, if any.
+    package mutating func note(unusedIncludes patterns: [String]) {
+        guard let first = patterns.first else { return }
+        note("No file matches --include '\(first)'. Correct or remove the pattern.", paths: patterns)
+    }
+
     /// Notes files that do not fit together.
     mutating func note(_ message: String, paths: [String]) {
         guard ofVersion.count < InspectionLimits.findingsMax else { return }

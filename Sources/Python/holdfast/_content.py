@@ -25,8 +25,8 @@ class Content:
     """The selected tensors as the file `weights`, and other `files`. `lengths` has them all, as a Stream takes it."""
 
     def __init__(self, source: object, weights: str, files: Files, include: Sequence[str],
-                 exclude: Sequence[str]) -> None:
-        self._tensors = _safetensors.NewFile(_selected(_tensors_of(source), include, exclude))
+                 exclude: Sequence[str], may_lack: bool) -> None:
+        self._tensors = _safetensors.NewFile(_selected(_tensors_of(source), include, exclude, may_lack))
         self._files = {name: each if isinstance(each, bytes) else _File(name, each)
                        for name, each in _named(files, weights).items()}
         lengths = {name: len(each) if isinstance(each, bytes) else each.length for name, each in self._files.items()}
@@ -101,12 +101,16 @@ def _tensors_of(source: Any) -> Mapping[str, Any]:
                           "of PyTorch, or a dict from names to arrays. Save other state to a file, and push that.")
 
 
-def _selected(tensors: Mapping[str, Any], include: Sequence[str], exclude: Sequence[str]) -> Mapping[str, Any]:
+def _selected(tensors: Mapping[str, Any], include: Sequence[str], exclude: Sequence[str],
+              may_lack: bool) -> Mapping[str, Any]:
+    """`may_lack` allows a pattern of `include` that matches no tensor."""
+    unused: list[str] = []
+
     def matches(patterns: Sequence[str]) -> set[str]:
         found: set[str] = set()
         for pattern in patterns:
             if not (names := [name for name in tensors if fnmatch.fnmatchcase(str(name), pattern)]):
-                log.warning("The pattern '%s' matches no tensor.", pattern)
+                unused.append(pattern)
             found.update(names)
         return found
 
@@ -114,6 +118,11 @@ def _selected(tensors: Mapping[str, Any], include: Sequence[str], exclude: Seque
     if tensors and not wanted:
         raise InvalidArgument("The arguments include and exclude leave no tensor. Their patterns match the names of "
                               "tensors, such as 'optimizer.*'.")
+    for pattern in unused:
+        if pattern in include and not may_lack:
+            raise InvalidArgument(f"The pattern '{pattern}' of include matches no tensor, so nothing was published. "
+                                  "Correct or remove it, or add allow_incomplete=True.")
+        log.warning("The pattern '%s' matches no tensor.", pattern)
     return {name: tensors[name] for name in tensors if name in wanted}
 
 

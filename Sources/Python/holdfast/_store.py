@@ -73,7 +73,7 @@ class Store:
         version that exists. `include` and `exclude` are patterns for the files of a directory, such as "*.bin", or
         else for the names of tensors. A link that leaves the directory needs `follow_links`, and a file that seems to
         hold a token or a private key needs `allow_credentials`. A model with a cut or missing file raises
-        InvalidArgument, unless you give `allow_incomplete`.
+        InvalidArgument, unless you give `allow_incomplete`. So does a pattern of `include` that matches nothing.
 
         A standby gets the new version as its difference to the newest one of NAME, or to `base`, such as the model
         that a fine-tune began with. With `keep`, all but the newest so many versions are then deleted, except those
@@ -346,7 +346,8 @@ class Store:
         include, exclude = _listed(include), _listed(exclude)
         with Bar(f"push {name}", progress) as bar:
             if not isinstance(source, (str, bytes, os.PathLike)):
-                content = Content(source, weights, files, include, exclude)
+                may_lack = "--allow-incomplete" in options or "--part" in options
+                content = Content(source, weights, files, include, exclude, may_lack)
                 with contextlib.closing(Stream(name, options, content.lengths, self._variables, bar.update)) as stream:
                     content.write(stream)
                     row = stream.finish()

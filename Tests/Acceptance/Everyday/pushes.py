@@ -106,13 +106,15 @@ def test_patterns_choose_the_files_of_a_push(world):
         ("--exclude *.bin", "a.json onnx/b.json x/onnx"),
         ("--exclude onnx/", "a.bin a.json x/onnx"),
         ("--exclude onnx --exclude ./a.bin", "a.json"),
-        ("--include **/*.json --include .*", "a.json onnx/b.json"),
+        ("--include **/*.json --include .* --allow-incomplete", "a.json onnx/b.json"),
         ("--include onnx/* --exclude a.bin", "onnx/b.json"),
         ("--include * --include .git/HEAD", " ".join([".git/HEAD", *files])),
     ]:
         push(world, "m", directory, *options.split())
         same(paths(world, "m"), wanted.split(), f"with {options} the version has")
     same(warned(push(world, "m", directory, "--exclude", "secert"))["unused-pattern"], ["secert"], "unused are")
+    world("model", "push", "m", directory, "--include", "*.json", "--include", "*.bni", status=64,
+          says="No file matches --include '*.bni'")
     world("model", "push", "m", directory, "--include", "*.gguf", status=64, says="nothing to push")
     world("model", "push", "m", directory, "--exclude", "", status=64, says="not a pattern")
     os.mkfifo(directory / "pipe")

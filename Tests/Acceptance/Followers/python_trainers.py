@@ -185,6 +185,7 @@ def arguments():
         (holdfast.InvalidArgument, ".holdfast-pull", one, {"files": {"a/.holdfast-pull": b""}}),
         (holdfast.InvalidArgument, "torch.save()", tensors, {}),
         (holdfast.InvalidArgument, "leave no tensor", one, {"include": "*.safetensors"}),
+        (holdfast.InvalidArgument, "'typo' of include", one, {"include": ["*", "typo"]}),
         (holdfast.InvalidArgument, "type list", [np.ones(2)], {}),
         (holdfast.InvalidArgument, "type ndarray", np.ones(2), {}),
         (holdfast.InvalidArgument, "into the directory", "sub", {"files": ["sub/config.json"]}),

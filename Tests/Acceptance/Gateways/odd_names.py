@@ -115,6 +115,8 @@ def test_an_import_says_what_it_has_not_got(world):
     hub, store = FakeHub(world), Local(world)
     sha = hub.commit(NAME, model("v1"), branch="v1")
     imports(store, hub, f"{NAME}/@v1", "--include", "*.json", "--include", "*.bni", says="matches --include '*.bni'")
+    imports(store, hub, f"{NAME}@v1", "--as", "own", "--include", "*.json", "--include", "*.bni", status=64,
+            says="matches --include '*.bni'")
     store("model", "pull", f"{NAME}@v1", world.path("pulled"), status="failure", says=f"import hf://{NAME}@v1")
     imports(store, hub, f"{NAME}@v1")
     store("model", "pull", f"{NAME}@v1", world.path("pulled"), status="failure", says=f"{NAME}@{sha}")

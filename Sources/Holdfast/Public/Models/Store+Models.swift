@@ -16,7 +16,7 @@ public struct PushOptions: Sendable {
     public var labels: [String: String]
     /// If there are any, only files that match one of these patterns are pushed: `*.json`, `onnx/`. `*` also matches
     /// slashes, and a pattern without a slash matches at any depth. What a push leaves out by itself, such as `.git`, is
-    /// taken only by a pattern that spells its name out.
+    /// taken only by a pattern that spells its name out. A pattern that matches no file needs `allowIncomplete`.
     public var include: [String] = []
     /// Files and directories that match one of these patterns are not pushed, whatever `include` says.
     public var exclude: [String] = []
