@@ -23,6 +23,10 @@ struct Committer {
     private let hadHead: Bool
     private let premises: Premises
 
+    /// The finding of a version whose branch has lost its weights. The files alone do not show that, because a
+    /// tokenizer has none either.
+    private static let lostWeights = "A commit has deleted the model's last file of weights."
+
     private var author: Author { branch.author }
 
     init(_ commit: Commit, to branch: Branch, hadHead: Bool, premises: Premises, spool: Spool, logger: Logger) {
@@ -82,7 +86,14 @@ struct Committer {
             try await Branch.pinMain(of: author, in: branch.catalog)
         }
         let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
-        guard let result = try await publish(sources, at: head, bytes: bytes, isApart: isApart) else { return nil }
+        let lacksWeights =
+            !outcome.files.contains { FileName($0.path).isOfWeights }
+            && (head.version?.incomplete == Self.lostWeights
+                || (base?.files ?? []).contains { FileName($0.path).isOfWeights })
+        guard
+            let result = try await publish(
+                sources, at: head, bytes: bytes, isApart: isApart, lacksWeights: lacksWeights)
+        else { return nil }
         hasPublished = true
         // Without an alias, readers of `main` may have seen the version.
         let isLeftover = !result.isUnchanged && (head.isAlias || isApart || (!branch.isMain && head.latest != nil))
@@ -115,7 +126,8 @@ struct Committer {
         do {
             let model = try await author.store.open(version)
             let files = model.files.map { FileSource(path: $0.path, copying: $0.path, of: model) }
-            _ = try await publish(files, at: head, bytes: version.bytes, isApart: false)
+            let lacksWeights = version.incomplete == Self.lostWeights
+            _ = try await publish(files, at: head, bytes: version.bytes, isApart: false, lacksWeights: lacksWeights)
         } catch {
             logger.warning(
                 "A commit has moved main to \(version.reference), but not latest.", metadata: ["error": "\(error)"])
@@ -198,12 +210,13 @@ struct Committer {
     }
 
     /// Nil if `latest` has moved.
-    private func publish(_ files: [FileSource], at head: Branch.Head, bytes: UInt64, isApart: Bool) async throws
-        -> PushResult?
-    {
+    private func publish(
+        _ files: [FileSource], at head: Branch.Head, bytes: UInt64, isApart: Bool, lacksWeights: Bool
+    ) async throws -> PushResult? {
         var options = PushOptions(message: commit.message)
         // A client splits a large upload into several commits, and only the last one is whole.
         options.allowIncomplete = true
+        if lacksWeights { options.labels[ModelVersion.incompleteLabel] = Self.lostWeights }
         options.labels[Resolver.authorLabel] = try await author.store.ownToken()?.name
         if isApart { options.labels[Resolver.refLabel] = Resolver.branchPrefix + branch.name }
         // The parent `/` means that this branch starts empty, but `main` already has a commit.

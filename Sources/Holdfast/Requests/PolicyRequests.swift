@@ -77,7 +77,9 @@ extension Call {
         let (name, keeper) = (publication.name, parts.chunks.keeper)
         if let allowingIncomplete {
             if !allowingIncomplete, let refusal = found.wholeness.refusal { throw refusal }
-            publication.notes.labels[VersionNotes.incompleteLabel] = found.wholeness.label
+            // The client may know more than the files show, such as what a commit has deleted.
+            let stated = allowingIncomplete ? publication.notes.labels[VersionNotes.incompleteLabel] : nil
+            publication.notes.labels[VersionNotes.incompleteLabel] = stated ?? found.wholeness.label
             guard publication.notes.labels.count <= Limits.labelsMax else {
                 throw HoldfastError(
                     .invalidArgument,

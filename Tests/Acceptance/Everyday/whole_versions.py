@@ -185,6 +185,13 @@ def test_a_hub_upload_goes_on_and_nothing_deploys_it_before_it_is_whole(world):
     site("model", "rollback", "t/m", "odd", "--allow-incomplete", says="names version 2")
     site("model", "list", "t/m", says="2 (incomplete)")
 
+    weights = inline("model.safetensors", WEIGHTS)
+    for change, is_whole in [(inline("README.md", b"1"), True), (weights, True),
+                             (("deletedFile", {"path": "model.safetensors"}), False),
+                             (inline("README.md", b"2"), False), (weights, True)]:
+        commit(door, "t/lost", change)
+        same("incomplete" not in site.json("model", "show", "t/lost"), is_whole, f"after {change}, being whole is")
+
 
 def test_an_import_of_an_incomplete_commit_needs_the_flag(world):
     hub, store = FakeHub(world), Local(world)
