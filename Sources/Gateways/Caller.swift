@@ -7,13 +7,20 @@ internal import NIOHTTP1
 /// Who has sent a request, and the one decision on what that caller may do. Every door gets its store here.
 ///
 /// Invariants:
-/// 1. A caller with a token or with S3 keys has their rights, which the cluster checks. Opened models add nothing.
+/// 1. A caller with a token or with S3 keys has their rights, which the cluster checks. It also reads what a caller
+///    without any may read.
 /// 2. Any other caller only reads, and only the opened models. It gets a 401 for all else, whether that exists or not.
 /// 3. Credentials for another service count as none. Damaged or ended credentials of ours are refused.
 struct Caller: Sendable {
     private let store: Store
     /// Nil for a caller with credentials.
     private let opened: NamePatterns?
+    /// The gateway's own store and the opened models, for a caller with credentials; nil if no model is opened.
+    private var guest: (store: Store, opened: NamePatterns)?
+    /// What a caller without credentials gets for all that is not opened.
+    private var refusal = Self.stranger
+
+    private init(store: Store, opened: NamePatterns) { (self.store, self.opened) = (store, opened) }
 
     /// Checks the credentials, and lets the connection count as this client's.
     ///
@@ -27,6 +34,12 @@ struct Caller: Sendable {
             do throws(HoldfastError) {
                 acting = try await visit.store.acting(signedWith: signature, from: request.peer)
             } catch {
+                // The gateway's token cannot act for these keys.
+                if error.code == .permissionDenied, !visit.opened.isEmpty {
+                    (store, opened) = (visit.store, visit.opened)
+                    refusal = Refusal(error)
+                    return
+                }
                 guard error.code == .unauthenticated else { throw Refusal(error) }
                 throw Refusal(.forbidden, code: "SignatureDoesNotMatch", error.message)
             }
@@ -40,6 +53,7 @@ struct Caller: Sendable {
         }
         try await request.admit(as: id)
         (store, opened) = (acting.withTimeout(milliseconds: Limits.callMilliseconds), nil)
+        if !visit.opened.isEmpty { guest = (visit.store, visit.opened) }
     }
 
     /// The refusal of a request that needs credentials.
@@ -53,7 +67,7 @@ struct Caller: Sendable {
 
     /// The store for what no opened model covers: a write, the console, or who the caller is.
     func own() throws -> Store {
-        guard opened == nil else { throw Self.stranger }
+        guard opened == nil else { throw refusal }
         return store
     }
 
@@ -64,7 +78,28 @@ struct Caller: Sendable {
 
     /// The same for a request that may mean one of several names, with those that count for this caller.
     func reader(ofAny names: [String], in catalog: Catalog) async throws -> (store: Store, names: [String]) {
-        guard let opened, !opened.matchesAll else { return (store, names) }
+        guard let guest else {
+            let open = try await counting(names, in: catalog)
+            guard !open.isEmpty else { throw refusal }
+            return (store, open)
+        }
+        guard names.contains(where: { guest.opened.matches($0, ignoringCase: true) }) else { return (store, names) }
+        // The caller's own rights come first, so that a revocation ends its downloads.
+        var hidden: [String] = []
+        for name in names {
+            if let home = try await catalog.home(of: name, as: store) {
+                if home.wasPushed || home.fetched != nil { return (store, names) }
+            } else {
+                hidden.append(name)
+            }
+        }
+        let open = try await Caller(store: guest.store, opened: guest.opened).counting(hidden, in: catalog)
+        return open.isEmpty ? (store, names) : (guest.store, open)
+    }
+
+    /// Those names that are opened; all for a caller with credentials.
+    private func counting(_ names: [String], in catalog: Catalog) async throws -> [String] {
+        guard let opened, !opened.matchesAll else { return names }
         var open: [String] = []
         for name in names where opened.matches(name, ignoringCase: true) {
             // A name may mean a model of another spelling. As in roles, letter case tells pushed models apart.
@@ -75,9 +110,11 @@ struct Caller: Sendable {
                 open.append(name)
             }
         }
-        guard !open.isEmpty else { throw Self.stranger }
-        return (store, open)
+        return open
     }
+
+    /// This caller, and the same without its credentials if that may read anything. A list shows what either one sees.
+    var views: [Caller] { [self] + (guest.map { [Caller(store: $0.store, opened: $0.opened)] } ?? []) }
 
     /// The store that lists models. An answer may show only those that the caller `sees`.
     var lister: Store { store }

@@ -60,7 +60,7 @@ extension HubDoor {
     /// One page of the models that the caller may read, each at its branch `main`.
     func models(_ visit: Visit, for asking: Caller) async throws -> WebResponse {
         try visit.allow([.GET, .HEAD])
-        let (query, caller) = (visit.query, asking.lister)
+        let query = visit.query
         guard let limit = Int(query["limit"] ?? "\(Int.max)"), let skipped = Int(query["cursor"] ?? "0"), limit > 0,
             skipped >= 0
         else { throw Refusal(.badRequest, "'limit' must be a number above 0, and 'cursor' must come from a link.") }
@@ -68,12 +68,20 @@ extension HubDoor {
         let tags = query.all("filter") + query.all("pipeline_tag")
         let count = min(limit, isFull || !tags.isEmpty ? Limits.fullModelsPageMax : Limits.modelsPageMax)
         let isByTime = ["lastModified", "createdAt"].contains(query["sort"])
-        var found = try await visit.inTime {
-            try await catalog.models(
-                from: query["after"].map { $0 + "\0" } ?? "",
-                count: isByTime ? .max : min(skipped, .max / 2) + count + 1, as: caller
-            ) { asking.sees($0.version.name) && Self.isListed($0, by: query) }
+        var (found, readers) = ([NamedVersion](), [String: Store]())
+        for view in asking.views {
+            let models = try await visit.inTime {
+                try await catalog.models(
+                    from: query["after"].map { $0 + "\0" } ?? "",
+                    count: isByTime ? .max : min(skipped, .max / 2) + count + 1, as: view.lister
+                ) { view.sees($0.version.name) && Self.isListed($0, by: query) }
+            }
+            for named in models where readers[named.version.name] == nil {
+                readers[named.version.name] = view.lister
+                found.append(named)
+            }
         }
+        found.sort { $0.version.name < $1.version.name }
         if isByTime { found.sort { ($0.version.revision < $1.version.revision) == (query["direction"] == "1") } }
         let rest = found.dropFirst(skipped)
         let page = rest.prefix(count)
@@ -84,7 +92,7 @@ extension HubDoor {
             if Self.isMain(named) {
                 (snapshot.commit, snapshot.milliseconds) = (version.commit, version.publishedMilliseconds)
             }
-            if Self.isMain(named), isFull || !tags.isEmpty {
+            if Self.isMain(named), isFull || !tags.isEmpty, let caller = readers[version.name] {
                 snapshot = try await self.snapshot(of: version.name, at: version.version, visit, as: caller)
                 // A filter must not leave out a model only because its card is late.
                 snapshot.card =

@@ -56,8 +56,11 @@ struct OCIDoor: Sendable {
             return try .json([String: String]())
         }
         if path == ["_catalog"] {
-            let page = try Self.page(
-                of: try await visit.inTime { try await repositories(for: visit, of: asking) }, for: visit)
+            var all: Set<String> = []
+            for view in asking.views {
+                all.formUnion(try await visit.inTime { try await repositories(for: visit, of: view) })
+            }
+            let page = try Self.page(of: all, for: visit)
             return try .json(["repositories": page.words], headers: page.headers)
         }
         guard path.count > 2,

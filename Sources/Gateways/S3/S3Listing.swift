@@ -53,7 +53,12 @@ struct S3Listing: Sendable {
             }
             if keysMax > 0 { try await add(version, as: key.folder, to: &page, catalog, store) }
         } else if keysMax > 0 {
-            try await addVersions(to: &page, catalog, store, seenBy: caller)
+            let (empty, end) = (page, ContinuousClock.now + Limits.pageTime)
+            for view in caller.views {
+                var seen = empty
+                try await addVersions(to: &seen, catalog, seenBy: view, until: end)
+                page.merge(seen)
+            }
             if page.entries.isEmpty, !prefix.isEmpty, after.isEmpty {
                 if key == nil, !caller.sees(prefix) { throw Caller.stranger }
                 throw Refusal(
@@ -66,10 +71,10 @@ struct S3Listing: Sendable {
     }
 
     /// Adds the versions whose folders begin with the prefix, in order.
-    private func addVersions(to page: inout S3Page, _ catalog: Catalog, _ store: Store, seenBy caller: Caller)
-        async throws
-    {
-        let end = ContinuousClock.now + Limits.pageTime
+    private func addVersions(
+        to page: inout S3Page, _ catalog: Catalog, seenBy caller: Caller, until end: ContinuousClock.Instant
+    ) async throws {
+        let store = caller.lister
         var (from, delimiter) = (Optional(S3Key(after)?.folder ?? after), query["delimiter"] ?? "")
         var limit = min(keysMax + 2, NamedVersion.pageMax)
         while let start = from.take(), !page.isTruncated {

@@ -65,6 +65,18 @@ struct S3Page: Sendable {
         }
     }
 
+    /// Adds the entries of a page for the same request, as far as both pages reach. Only further pages may follow.
+    mutating func merge(_ other: S3Page) {
+        func precedes(_ one: Entry, _ next: Entry) -> Bool { one.text.utf8.lexicographicallyPrecedes(next.text.utf8) }
+        let known = Set(entries.map { Array($0.text.utf8) })
+        var all = (entries + other.entries.filter { !known.contains(Array($0.text.utf8)) }).sorted(by: precedes)
+        for page in [self, other] where page.isTruncated {
+            if let end = page.entries.last { all.removeAll { precedes(end, $0) } }
+        }
+        isTruncated = isTruncated || other.isTruncated || all.count > entriesMax
+        entries = Array(all.prefix(entriesMax))
+    }
+
     private mutating func add(_ text: [UInt8], _ file: ModelFile? = nil, _ milliseconds: UInt64 = 0) {
         guard last.lexicographicallyPrecedes(text) else { return }
         isTruncated = entries.count >= entriesMax

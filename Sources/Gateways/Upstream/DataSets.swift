@@ -31,8 +31,10 @@ struct DataSets: Sendable {
         let model = HubAddress(download: visit.path)?.name
         let isModel = try await visit.inTime {
             let caller = try await Caller(of: visit)
-            if let model, caller.sees(model), try await catalog.home(of: model, as: caller.lister)?.wasPushed == true {
-                return true
+            for view in caller.views {
+                if let model, view.sees(model), try await catalog.home(of: model, as: view.lister)?.wasPushed == true {
+                    return true
+                }
             }
             _ = try await caller.reader(of: address.name, in: catalog)
             return false

@@ -151,7 +151,7 @@ def test_a_caller_has_its_own_rights_at_every_node(world):
 
     local = Local(world)
     local.publish("other/m@1", content=FILES)
-    door = Gateway(local).acting(new_token(local, "ci", "publisher", "--models", "team/*"))
+    door = Gateway(local, is_open=False).acting(new_token(local, "ci", "publisher", "--models", "team/*"))
     commit(door, "team/m")
     door.get("/other/m/resolve/main/config.json", status=404)
     same([each["by"] for each in trail(local) if each["subject"] == "team/m@1"], ["ci"], "the local trail names")
@@ -165,8 +165,9 @@ def test_s3_keys_work_wherever_their_token_does(world):
     team = new_token(site, "team", "reader", "--models", "team/*")
     keys, widest = keys_of(site, team), keys_of(site, site.token)
     door = node_door(site)
-    wide = Gateway(site)
-    narrow = Gateway(site, HOLDFAST_TOKEN=new_token(site, "door", "reader", "--models", "public/*"))
+    wide = Gateway(site, is_open=False)
+    narrow = Gateway(site, "--anonymous", "public/*", is_open=False,
+                     HOLDFAST_TOKEN=new_token(site, "door", "reader", "--models", "public/*"))
     for each in (door, wide):
         same(signed_get(each, keys, "team/m").body, b"{}", "the file is")
         signed_get(each, keys, "public/m", 404)
@@ -175,6 +176,7 @@ def test_s3_keys_work_wherever_their_token_does(world):
     signed_get(narrow, widest, "public/m")
     signed_get(narrow, widest, "team/m", 404)
     signed_get(narrow, keys, "team/m", 403)
+    signed_get(narrow, keys, "public/m")
 
     site.nodes[0].kill()
     site.start(site.nodes[0])

@@ -48,7 +48,7 @@ def test_no_door_serves_a_caller_without_a_token(world):
     for path in reads("team-a/m"):
         gateway.acting(team).get(path)
 
-    for door in (gateway, Gateway(site)):
+    for door in (gateway, Gateway(site, "--anonymous", "public/*", is_open=False)):
         for name, status in (("team-a/m", 0), ("team-b/m", "failure")):
             door.run("conda/skopeo", "--insecure-policy", "copy", "--src-tls-verify=false", "--src-creds",
                      f"any:{team}", f"docker://{door.host}/{name}:1", f"dir:{world.path('copy')}", status=status)
@@ -80,7 +80,7 @@ def test_the_owner_of_a_local_store_gets_a_token_and_nobody_else_reads(world):
 
 
 def test_anonymous_opens_only_the_models_that_match(world):
-    """Not under another spelling either, and in no list. A token still decides for its caller."""
+    """Not under another spelling either, and in no list. A token adds its own rights."""
     store = Local(world)
     store.publish("public/m@1", content=FILES | {"m.gguf": gguf()})
     for name in ("public/a-closed", "Public/twin", "secret/m", "closed", "Tiny", "public/z"):
@@ -110,7 +110,15 @@ def test_anonymous_opens_only_the_models_that_match(world):
     token = new_token(store, "other", "reader", "--models", "secret/*")
     basic = {"Authorization": "Basic " + base64.b64encode(f"any:{token}".encode()).decode()}
     door.get("/v2/secret/m/manifests/1", basic)
-    door.get("/v2/public/m/manifests/1", basic, 404)
+    door.get("/v2/public/a-closed/manifests/1", basic, 404)
+    team, both = door.acting(token), [*opened, "secret/m"]
+    for path in reads("public/m"):
+        team.get(path)
+    team.get("/v2/library/tiny/manifests/1", OLLAMA)
+    team.get("/api/models/public/twin", status=404)
+    same([each["id"] for each in team.get("/api/models?full=true").json], both, "with a token, the Hub lists")
+    same(team.get("/v2/_catalog").json["repositories"], sorted(map(str.lower, both)), "and the registry")
+    same(listing(team, delimiter="@", **{"max-keys": 1}), [f"{name}@" for name in both], "and S3")
     store("gateway", "--listen", "127.0.0.1:0", "--anonymous", "", status=64, says="takes a name or a pattern")
 
 

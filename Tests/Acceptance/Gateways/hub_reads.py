@@ -131,7 +131,7 @@ def test_a_caller_has_the_rights_of_its_own_token(world):
     site = world.site()
     site.publish("team/m@1", content={"f": b"ours"})
     token = new_token(site, "ci", "reader", "--models", "team/*")
-    gateway, node = Gateway(site), node_door(site)
+    gateway, node = Gateway(site, "--anonymous", "team/*", is_open=False), node_door(site)
     doors = [gateway.acting(token), node.acting(token)]
     commit = gateway.get("/api/models/team/m").json["sha"]
 
@@ -143,7 +143,7 @@ def test_a_caller_has_the_rights_of_its_own_token(world):
 
     missing = secret_as_seen()
     site("model", "copy", "team/m@1", "secret/m@1")
-    same(gateway.get(f"/secret/m/resolve/{commit}/f").body, b"ours", "the gateway's own token reads")
+    same(gateway.acting(site.token).get(f"/secret/m/resolve/{commit}/f").body, b"ours", "the administrator reads")
     same(secret_as_seen(), missing, "a hidden model gets")
     basic = "Basic " + base64.b64encode(f"anyone:{token}".encode()).decode()
     for door in doors:

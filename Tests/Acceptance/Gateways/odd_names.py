@@ -385,6 +385,6 @@ def test_a_name_that_only_hub_clients_know_is_no_empty_folder_for_s3(world):
                                 f"{NAME}@v1": f"{NAME}@{tagged}/", f"{NAME}@main": "holdfast model import"}.items():
         answer = door.get(f"/models?list-type=2&prefix={folder_name}/", status=404).body.decode()
         expect(advice in answer, f"the answer for {folder_name} is {answer}")
-    limited = door.acting(new_token(site, "limited", "reader", "--models", "other/*"))
+    limited = Gateway(site, is_open=False).acting(new_token(site, "limited", "reader", "--models", "other/*"))
     for name in ("team/m", "team/missing"):
         limited.get(f"/models?list-type=2&prefix={name}@1/", status=403)

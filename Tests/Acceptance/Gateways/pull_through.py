@@ -226,7 +226,7 @@ def test_only_names_that_nobody_pushed_go_upstream(world):
         site.publish(f"{name}@1", content={"own.txt": b"own"})
     site("model", "delete", "org/deleted", "--all")
     site("model", "delete", "org/freed", "--all", "--now")
-    door = Gateway(site, "--upstream", hub.url)
+    door = Gateway(site, "--upstream", hub.url, "--upstream-allow", "*,org/*", is_open=False).acting(site.token)
     limited = door.acting(new_token(site, "limited", "reader", "--models", "team/*"))
     for name in ("org/pushed", "org/deleted", "org/freed"):
         for revision in ("main", "branch", commit):

@@ -134,7 +134,7 @@ def test_s3_signatures_give_the_rights_of_their_token(world):
         site.publish(f"{name}@1", content={"x": b"bytes"})
     node = node_door(site).acting(new_token(site, "ci", "reader", "--models", "team/*"))
     keys = {"access": node.environment["AWS_ACCESS_KEY_ID"], "secret": node.environment["AWS_SECRET_ACCESS_KEY"]}
-    gateway, path = Gateway(site), "/models/team/m@1/x"
+    gateway, path = Gateway(site, "--anonymous", "team/*", is_open=False), "/models/team/m@1/x"
     for door in (node, gateway):
         for options in ({}, {"age": 600}, {"age": -600}, {"life": 600}, {"age": 86_000, "life": 86_400}):
             same(door.get(*sign(door, path, **keys | options)).body, b"bytes", options)
@@ -156,7 +156,7 @@ def test_s3_signatures_give_the_rights_of_their_token(world):
         same([key.text for key in listed], ["team/m@1/x"], "the keys of a limited token")
     same(code(node.acting(None).get(path, status=403)), "AccessDenied", "no signature")
     same(code(node.get(*sign(node, path, access="AKIAFOREIGN"), 403)), "InvalidAccessKeyId", "a foreign key at a node")
-    gateway.get(*sign(gateway, "/models/secret/m@1/x", access="AKIAFOREIGN", age=1200))
+    gateway.get(*sign(gateway, path, access="AKIAFOREIGN", age=1200))
     site("access", "token", "revoke", "ci")
     for door in (node, gateway):
         door.get(*sign(door, path, life=600, **keys), 403)

@@ -21,7 +21,9 @@ def test_a_reader_with_rights_on_one_name_changes_nothing_for_others(world, home
     hub, site, files = FakeHub(world), world.site(), model("good")
     hub.commit(home, files)
     hub.renamed[NAME] = home
-    door, token = gateway(site, hub), new_token(site, "narrow", "publisher", "--models", "org/*")
+    door = Gateway(site, "--upstream", hub.url, "--upstream-refresh", 0, "--upstream-allow", "*,maker/*,org/*",
+                   is_open=False).acting(site.token)
+    token = new_token(site, "narrow", "publisher", "--models", "org/*")
     for name in (home, NAME):
         load(door, name)
     if home == "maker/m":
