@@ -27,6 +27,8 @@ import Testing
 
     @Test(arguments: [
         (#"tags: ["fran\xE7ais", 'it''s', "\u00e9", "a\"b"]"#, ["français", "it's", "é", "a\"b"]),
+        (#"tags: ["a\ud83d\uDE00", "\udbff\udfff"]"#, ["a\u{1F600}", "\u{10FFFF}"]),
+        (#"tags: '\ud83d\ude00'"#, [#"\ud83d\ude00"#]),
         ("tags: [~, null, 'null', !!str ~, '', [a], {b: c}, d]", ["null", "~", "d"]),
         ("tags: a\ntags: b", ["b"]), ("tags: |\n  a\n  b", ["a\nb"]), ("x: &x [a, b]\ntags: *x", ["a", "b"]),
         ("<<: [{x: y}, {tags: a}, {tags: b}]", ["a"]), ("tags: own\n<<: {tags: merged}", ["own"]),
@@ -34,6 +36,11 @@ import Testing
     ])
     func `values are those that PyYAML reads`(yaml: String, tags: [String]) throws {
         #expect(try fields(yaml).texts(of: "tags") == tags)
+    }
+
+    /// Clients need texts, and `no` is the code of Norwegian. PyYAML gives `False`, `2024` and `1.1`.
+    @Test func `a tag is the text that was written`() throws {
+        #expect(try fields("tags: [no, 2024, 1.10]").texts(of: "tags") == ["no", "2024", "1.10"])
     }
 
     @Test(arguments: [

@@ -19,7 +19,35 @@ struct FrontMatter: Sendable {
     }
 
     /// Parses the YAML, which may take a second.
-    func fields() throws(YAMLDocument.Fault) -> YAMLDocument { try YAMLDocument(text, firstLine: 2) }
+    func fields() throws(YAMLDocument.Fault) -> YAMLDocument {
+        do {
+            return try YAMLDocument(text, firstLine: 2)
+        } catch {
+            let joined = Self.joiningSurrogates(text)
+            guard joined.count < text.count else { throw error }
+            return try YAMLDocument(joined[...], firstLine: 2)
+        }
+    }
+
+    /// JSON escapes an emoji as two surrogates. PyYAML reads that, but libyaml needs one escape with `\U`.
+    private static func joiningSurrogates(_ text: ArraySlice<UInt8>) -> [UInt8] {
+        func unit(at start: ArraySlice<UInt8>) -> UInt32? {
+            guard start.starts(with: "\\u".utf8) else { return nil }
+            return UInt32(String(decoding: start.dropFirst(2).prefix(4), as: UTF8.self), radix: 16)
+        }
+        var (joined, rest) = ([UInt8](), text)
+        while let byte = rest.first {
+            if let high = unit(at: rest), high >> 10 == 0x36, let low = unit(at: rest.dropFirst(6)), low >> 10 == 0x37 {
+                let digits = String(0x10000 + ((high & 0x3FF) << 10 | low & 0x3FF), radix: 16)
+                joined += "\\U\(String(repeating: "0", count: 8 - digits.count))\(digits)".utf8
+                rest = rest.dropFirst(12)
+            } else {
+                joined.append(byte)
+                rest = rest.dropFirst()
+            }
+        }
+        return joined
+    }
 
     private static func isRule(_ line: ArraySlice<UInt8>) -> Bool {
         line.starts(with: "---".utf8) && line.dropFirst(3).allSatisfy { $0 <= 32 }
