@@ -28,4 +28,7 @@ def test_a_commit_that_loses_its_race_deletes_no_version_that_was_latest(world):
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             list(pool.map(write, range(2)))
         same(len(doors[0].get("/api/models/org/m/tree/dev").json), 25, "the number of files of the branch is")
-        same(site.json("model", "list", "--deleted")["models"], [], "the deleted versions are")
+        deleted = site.json("model", "list", "--deleted")["models"]
+        same([each for each in deleted if each["labels"].get("holdfast.ref") != "refs/heads/dev"], [],
+             "besides the commits that have lost, the deleted versions are")
+        same(site.pull("org/m"), {"f": b"1"}, "latest has")
