@@ -56,7 +56,6 @@ struct Branch: Sendable {
     }
 
     func head() async throws -> Head {
-        // In this order, because a commit to another branch sets `main` before it changes `latest`.
         let latest = try await version(nil)
         guard let version = try await named() else {
             return Head(version: isMain ? latest : nil, isAlias: false, latest: latest)
@@ -120,17 +119,5 @@ struct Branch: Sendable {
             if try await author.store.version(next, of: author.name) == nil { return next }
         }
         return nil
-    }
-
-    /// Makes `main` an alias of what it reads now. Below feature version 5, a version of another branch becomes `latest`.
-    static func pinMain(of author: Author, in catalog: Catalog) async throws {
-        let main = try Branch(Self.main, of: author, in: catalog)
-        guard try await main.named() == nil else { return }
-        do throws(HoldfastError) {
-            try await author.store.setAlias(
-                Self.main, of: author.name, to: "latest", if: .absent, allowIncomplete: true)
-        } catch {
-            guard try await main.named() != nil else { throw error }
-        }
     }
 }

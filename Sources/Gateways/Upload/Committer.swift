@@ -79,12 +79,7 @@ struct Committer {
 
         let sources = try await sources(of: outcome.files, in: base)
         // A commit to an alias must not become `latest` yet, because moving the alias may fail.
-        let isApart = (head.isAlias || !branch.isMain) && author.home?.keepsBranchesApart == true
-        if !branch.isMain, !isApart, head.latest != nil {
-            // A commit that gets no name must not pin `main`.
-            _ = try await word(after: head)
-            try await Branch.pinMain(of: author, in: branch.catalog)
-        }
+        let isApart = head.isAlias || !branch.isMain
         let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
         let lacksWeights =
             !outcome.files.contains { FileName($0.path).isOfWeights }
@@ -96,7 +91,7 @@ struct Committer {
         else { return nil }
         hasPublished = true
         // Without an alias, readers of `main` may have seen the version.
-        let isLeftover = !result.isUnchanged && (head.isAlias || isApart || (!branch.isMain && head.latest != nil))
+        let isLeftover = !result.isUnchanged && isApart
         // A separate task moves the names, so that it finishes even if the client disconnects.
         let moving = Task { [self] in
             guard try await branch.move(from: head, to: result.model) else { return false }
@@ -105,8 +100,7 @@ struct Committer {
         }
         do {
             guard try await moving.value else {
-                // Before feature version 5, the commit was briefly `latest`. A reader may have pinned it.
-                if isLeftover, isApart { leftovers.append(result.model) }
+                if isLeftover { leftovers.append(result.model) }
                 return nil
             }
         } catch let error as HoldfastError where [.preconditionFailed, .permissionDenied].contains(error.code) {

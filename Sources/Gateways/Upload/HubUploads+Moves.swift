@@ -108,7 +108,7 @@ extension HubUploads {
             do throws(HoldfastError) {
                 let deletion = try await old.store.delete(
                     versions, of: old.name, now: false, force: true,
-                    ifLatest: old.home?.keepsBranchesApart == true ? head : nil)
+                    ifLatest: head)
                 return (deletion, lateHead)
             } catch {
                 guard error.code == .preconditionFailed else { throw error }
@@ -183,7 +183,7 @@ extension HubUploads {
             do {
                 return try await copy(
                     version, as: version.version, message: version.message, labels: version.labels, to: target,
-                    ifLatest: target.home?.keepsBranchesApart == true ? condition : nil, isRetired: version.retired)
+                    ifLatest: condition, isRetired: version.retired)
             } catch let error as HoldfastError where error.code == .preconditionFailed {
                 // A policy refuses with the same code.
                 guard try await latest(of: target)?.version != head?.version else { throw error }

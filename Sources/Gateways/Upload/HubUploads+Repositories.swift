@@ -205,12 +205,6 @@ extension HubUploads {
             await !newRepositories.has(asked.tag, of: author.id)
         else { throw Self.isBranch(asked.tag) }
         try await author.require("push")
-        // Below feature version 5, the tag may become `latest`, unless that is a whole number and the tag is none.
-        if author.home?.keepsBranchesApart != true, let latest = versions.latest, latest.root != source.root,
-            Branch.isNumber(asked.tag) || !Branch.isNumber(latest.version)
-        {
-            try await Branch.pinMain(of: author, in: catalog)
-        }
         let message = asked.message.map { Commit.message($0) } ?? source.message
         // A version never changes. So a tag that moves gets a version of another name, which only Hub clients know by the tag.
         var word = asked.tag

@@ -15,7 +15,7 @@ internal import Synchronization
 final class LayerHashing: Sendable {
     /// The versions that are hashed at once. Each holds a few chunks in memory.
     private static let runningMax = 16
-    /// So many results stay in memory, at up to 3 KiB each. A cluster below feature version 5 has no others.
+    /// So many results stay in memory, at up to 3 KiB each.
     private static let resultsMax = 1_024
     /// A request waits so long for a pass, and is then sent again.
     static let waitMax = TimeAmount.seconds(1)

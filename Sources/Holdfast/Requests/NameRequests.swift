@@ -114,7 +114,6 @@ extension ReadView {
                 wasPushed: { other throws(RowError) in try ModelReader.spelling(other, at: point, rows: rows).wasPushed
                 }
             )
-            home.keepsBranchesApart = true
             home.revision = point.revision
             home.leap = try Leaps.last(before: .max, at: point, rows: rows)
             home.isLeapDue = try Leaps.isDue(rows: rows)

@@ -17,8 +17,8 @@ public struct ModelHome: Codable, Sendable, Hashable {
     public var fallback: String?
     /// Whether the caller may pull neither this name nor a model that it means. The other fields then say nothing.
     public var isHidden = false
-    /// Whether `latest` passes over the branches and tags of Hub clients, which it does from feature version 5 on.
-    public var keepsBranchesApart = false
+    /// Clients of 0.3.0 need this field during a rolling upgrade.
+    private var keepsBranchesApart = true
     /// The revision of the answer.
     public var revision: Revision = 0
     /// The revision to which the cluster has jumped at its last forced promotion, recovery or restore. A name that

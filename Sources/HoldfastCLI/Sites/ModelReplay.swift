@@ -124,9 +124,7 @@ struct ModelReplay {
         premise = plan.steps.isEmpty ? nil : (model.theirs.heads, surprises)
         let end = ContinuousClock.now + begun.duration(to: .now) * Self.planLifetime
         for step in plan.steps {
-            let skip = try await ReplayWriter(
-                model: model, store: store, global: global, hasConditions: home.keepsBranchesApart
-            ).perform(step)
+            let skip = try await ReplayWriter(model: model, store: store, global: global).perform(step)
             if let skip { refused[name, default: [:]][step] = skip } else { model.finish(step) }
             // Nothing depends on the deletion of a single file, which is the only settled refusal.
             guard skip?.verdict ?? .settled == .settled, .now < end else { break }

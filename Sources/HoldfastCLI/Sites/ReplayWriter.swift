@@ -6,8 +6,6 @@ struct ReplayWriter {
     let model: DivergedModel
     let store: Store
     let global: GlobalOptions
-    /// Whether a write can depend on what is `latest`. That needs feature version 5.
-    let hasConditions: Bool
 
     /// Returns the reason if the primary refuses the step, or if this site lacks its bytes.
     func perform(_ step: DivergedModel.Step) async throws -> ReplaySkip? {
@@ -55,7 +53,7 @@ struct ReplayWriter {
         // This run may have moved its aliases since it was read. The primary checks them.
         var version = version
         version.aliases = []
-        let latest = hasConditions && version.fetched == nil ? model.theirs.heads.latest : nil
+        let latest = version.fetched == nil ? model.theirs.heads.latest : nil
         _ = try await store.delete([version], of: model.name, now: false, force: false, ifLatest: latest)
         return nil
     }
@@ -66,9 +64,7 @@ struct ReplayWriter {
         }
         do {
             // This attempt sends the bytes and meets the quotas and policies, so the name is free only for a moment.
-            if let skip = try await add(version, to: model.theirs.latest) { return skip }
-            // Below feature version 5, two versions can have one tag.
-            return try await delete(rival)
+            return try await add(version, to: model.theirs.latest)
         } catch let error as HoldfastError where error.code == .alreadyExists {
             _ = try await delete(rival)
         }
@@ -85,7 +81,7 @@ struct ReplayWriter {
     /// Pushes or undeletes a version. A copy takes long, so it replaces `latest` only if that has not changed.
     private func add(_ version: ModelVersion, to latest: ModelVersion?) async throws -> ReplaySkip? {
         var condition: ModelAlias.Condition?
-        if hasConditions, version.fetched == nil, [latest, version].compactMap({ $0 }).latest == version {
+        if version.fetched == nil, [latest, version].compactMap({ $0 }).latest == version {
             condition = latest.map { .names($0.version) } ?? .absent
         }
         var root = version.root

@@ -52,7 +52,7 @@ extension Store {
         var chosen = try await versions(deletedAs: reference, now: now)
         var looked: Revision?
         if chosen.contains(where: { $0.fetched != nil }) {
-            looked = try await revisionForDeletion(in: reference.name)
+            looked = try await home(of: reference.name).revision
             chosen = try await versions(deletedAs: reference, now: now)
         }
         var leavesFiles = false
@@ -86,17 +86,11 @@ extension Store {
     ///
     /// - Returns: whether the file is deleted.
     package func deleteUnlessShared(_ file: ModelVersion) async throws(HoldfastError) -> Bool {
-        let looked = try await revisionForDeletion(in: file.name)
+        let looked = try await home(of: file.name).revision
         let staying = try await storedVersions(of: file.name).filter { !$0.isDeleted }
         guard !staying.haveOnlyPartsOfCommit else { return false }
         _ = try await delete([file], of: file.name, now: false, force: false, listingsAsAt: looked)
         return true
-    }
-
-    /// The revision that a deletion can name as its condition. Nil below feature version 5.
-    private func revisionForDeletion(in name: String) async throws(HoldfastError) -> Revision? {
-        let home = try await home(of: name)
-        return home.keepsBranchesApart ? home.revision : nil
     }
 
     /// The versions that `deleteModel` takes.

@@ -37,8 +37,7 @@ public struct PushOptions: Sendable {
     /// A version that this one resembles, such as the model that it was fine-tuned from. The other site then fetches
     /// only the differences. Nil takes the latest version of the same name. A wrong base costs only bytes.
     public var base: ModelReference?
-    /// Publishes a new version as retired, so that it is never `latest`. Below feature version 5 the leader ignores
-    /// this, so retire the version afterwards too.
+    /// Publishes a new version as retired, so that it is never `latest`.
     package var isRetired = false
     /// With `ifLatest`: the version keeps a name that it had elsewhere, so the checks of a new Hub commit do not apply.
     package var isCopy = false

@@ -44,8 +44,6 @@ public struct NodeVitals: Codable, Sendable, Hashable {
 
 extension Store {
     /// The present vitals of each member that answers within a second, by ID. Needs no quorum.
-    ///
-    /// Members of release 0.1.0 are missing. If such a member is asked, this throws `incompatible`.
     public func vitals() async throws(HoldfastError) -> [NodeVitals] {
         try await router.call(VitalsRequests.present, Nothing(), .stale, deadline: deadline).vitals
     }
