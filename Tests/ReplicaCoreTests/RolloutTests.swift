@@ -182,6 +182,52 @@ import Testing
         #expect(try aliases(site) == ["prod \(version)"] && record(site).progress.state == .superseded)
     }
 
+    /// `prod` has moved from 1 to 2, and a rollout of 3 is in this state.
+    private func startedAgain(_ state: Rollout.State, features: UInt32 = FeatureVersion.sixth) throws -> TestSite {
+        var site = try started()
+        try #require(try advance(&site, to: .done).refusal == nil)
+        try site.run(.raiseFeatures(to: features))
+        try #require(try site.run(command(.start(version: "3", Self.options))).refusal == nil)
+        try site.run(command(.advance(from: try record(site).revision, to: .init(state: state, reach: 7))))
+        return site
+    }
+
+    private func rollBack(if condition: AliasChange.Condition = .always) -> Command {
+        .alias(AliasChange(name: "m", alias: "prod", .rollBack, if: condition))
+    }
+
+    @Test(arguments: [Rollout.State.preparing, .running, .undoing])
+    func `a rollback undoes the rollout, and only the next one moves the alias`(state: Rollout.State) throws {
+        var site = try startedAgain(state)
+        let late = command(.advance(from: try record(site).revision, to: .init(state: .done)))
+        guard case .alias(let answer) = try site.run(rollBack()) else {
+            Issue.record("The rollback was refused.")
+            return
+        }
+        #expect(answer.kind == .aliasRolledBack && answer.version == "2" && answer.previous == "2")
+        let ended = try record(site)
+        #expect(ended.progress.state == .undone && ended.progress.reach == nil && !ended.isAlarming)
+        #expect(try site.run(late).refusal != nil)
+        #expect(try aliases(site) == ["prod 2"])
+        try site.run(rollBack())
+        #expect(try aliases(site) == ["prod 1"])
+    }
+
+    @Test func `a rollback that names the version of a rollout works once, and needs no earlier move`() throws {
+        var site = try started()
+        try site.run(.raiseFeatures(to: FeatureVersion.sixth))
+        #expect(try site.run(rollBack(if: .names("3"))).refusal != nil)
+        #expect(try site.run(rollBack(if: .names("2"))).refusal == nil)
+        #expect(try site.run(rollBack(if: .names("2"))).refusal != nil)
+        #expect(try aliases(site) == ["prod 1"])
+    }
+
+    @Test func `before feature version 6, a rollback during a rollout moves the alias`() throws {
+        var site = try startedAgain(.running, features: FeatureVersion.fifth)
+        try site.run(rollBack())
+        #expect(try aliases(site) == ["prod 1"] && record(site).progress.state == .superseded)
+    }
+
     @Test func `the deletion of the model ends the alarm`() throws {
         var site = try started()
         for state in [Rollout.State.undoing, .undone] { #expect(try advance(&site, to: state).refusal == nil) }

@@ -125,6 +125,8 @@ struct ModelRollback: AsyncParsableCommand {
             Each further rollback goes one move further back, 16 at most. If two people may roll back at the same \
             time, name the bad version with --if. Then the alias goes back only once.
 
+            During a rollout, it undoes that rollout, and the alias stays where it is.
+
             Example:
               holdfast model rollback all-minilm prod
             """)
@@ -179,6 +181,10 @@ extension GlobalOptions {
         let alias = "\(event.name)@\(event.alias ?? "")"
         let before = event.previous.map { " It named version \($0) before." } ?? ""
         guard let version = event.version else { return StandardOutput.line("Deleted the alias \(alias).\(before)") }
+        if event.kind == .aliasRolledBack, version == event.previous {
+            return StandardOutput.line(
+                "Undid the rollout. \(alias) still names version \(version), and its followers return to that version.")
+        }
         StandardOutput.line(
             "\(alias) names version \(version) " + (version == event.previous ? "already." : "now.\(before)"))
     }

@@ -206,7 +206,11 @@ class Store:
 
     def rollback(self, name: str, alias: str, *, if_version: str | int | None = None,
                  allow_incomplete: bool = False) -> AliasMove:
-        """Moves an alias back to the version that it named before. The options are as for set_alias()."""
+        """Moves an alias back to the version that it named before. The options are as for set_alias().
+
+        During a rollout, it undoes that rollout instead. The alias stays, so the result's `previous` equals its
+        `version`. `if_version` may then also be the rollout's version.
+        """
         options = option("if", if_version) + ["--allow-incomplete"] * allow_incomplete
         return _move(self._run("model rollback", options, name, alias, is_write=True))
 

@@ -4,6 +4,7 @@ extension Applier {
         var table = try aliases(of: asked.name, &group)
         let old = table[asked.alias]
         if let refusal = try refusal(ofTouchingNext: asked, &group) { return .refused(refusal) }
+        if let outcome = try rollBackRollout(asked, in: &table, &group) { return outcome }
         if let refusal = try refusal(of: asked, in: table, &group) { return .refused(refusal) }
         var entry = ModelLogEntry(
             kind: .aliasDeleted, revision: state.revision, time: group.time, alias: asked.alias, previous: old?.version)

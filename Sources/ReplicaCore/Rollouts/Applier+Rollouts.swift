@@ -131,6 +131,37 @@ extension Applier {
         try activeRollouts(of: name, &group).first { versions.contains($0.from) || versions.contains($0.to) }?.refusal
     }
 
+    /// A rollback during a rollout undoes that rollout for all followers at once, and leaves the alias where it is.
+    /// No other rollback answers with a `previous` that equals its `version`. Returns nil for every other change.
+    mutating func rollBackRollout(_ asked: AliasChange, in table: inout AliasTable, _ group: inout ApplyGroup)
+        throws(RowError) -> Outcome?
+    {
+        guard asked.step == .rollBack, featureVersion >= FeatureVersion.sixth,
+            var last = try rollout(asked.name, asked.alias, &group), last.progress.state.isActive,
+            table[asked.alias]?.version == last.from
+        else { return nil }
+        switch asked.condition {
+        case .always: break
+        case .absent: return nil
+        case .names(let word):
+            // The condition of a rollback names the bad version, which the alias has not reached yet.
+            let version = try find(asked.name, word, &group)?.version
+            guard version == last.from || version == last.to else { return nil }
+        }
+        let reason = last.progress.state == .undoing ? last.progress.reason : "Somebody has rolled it back."
+        last.progress = Rollout.Progress(state: .undone, admitted: last.progress.admitted, reason: reason)
+        last.isAlarming = false
+        begin(&group)
+        try dropNext(of: last, from: &table, &group)
+        try write(table, of: last.name, &group)
+        try write(last, as: "rollout.end", &group)
+        let revision = commit(&group)
+        return .alias(
+            ModelLogEntry(
+                kind: .aliasRolledBack, revision: revision, time: group.time, version: last.from, alias: last.alias,
+                previous: last.from))
+    }
+
     /// Somebody changes the alias in the revision that is being made. That ends its rollout, or the alarm about it.
     mutating func supersede(_ last: Rollout, in table: inout AliasTable, _ group: inout ApplyGroup) throws(RowError) {
         var rollout = last

@@ -35,6 +35,9 @@ extension Store {
 
     /// Undoes the last move of an alias. Each further call goes one move further back, 16 at most.
     ///
+    /// During a rollout, it undoes that rollout instead, and the condition may also name the rollout's version.
+    ///
+    /// - Returns: the move. If its `previous` equals its `version`, a rollout was undone and the alias has stayed.
     /// - Throws: `preconditionFailed` if the condition is false or no move is left, `notFound` if the alias does not
     ///   exist or its earlier version is deleted, `invalidArgument` if that version is `incomplete` and this is not
     ///   allowed.
