@@ -87,7 +87,7 @@ struct OCIDoor: Sendable {
         let isManifest = kind == "manifests"
         let found =
             isManifest && !word.contains(":")
-            ? try await manifest(tagged: word, of: tagged, as: caller, for: visit)
+            ? try await manifest(tagged: word, of: tagged, heldBy: model, as: caller, for: visit)
             : try await images.find(
                 Self.digest(word), isManifest: isManifest,
                 in: try await visit.inTime { try await catalog.versions(of: model, as: caller) }, as: caller, for: visit
@@ -172,11 +172,17 @@ struct OCIDoor: Sendable {
     }
 
     /// For ollama, a tag that names no version may name a quantisation of the latest one.
-    private func manifest(tagged tag: String, of name: String, as caller: Store, for visit: Visit)
+    /// ollama cannot pull by digest, so such a tag may also be a digest, written `sha256-HEX`.
+    private func manifest(tagged tag: String, of name: String, heldBy home: String, as caller: Store, for visit: Visit)
         async throws -> (part: OCIImage.Part, model: Model)?
     {
         let isOllama = visit.headers.first(name: "user-agent")?.hasPrefix("ollama/") == true
         let named = try await visit.inTime { try await catalog.version(of: name, tag, as: caller) }
+        if named == nil, isOllama, tag.hasPrefix("sha256-") {
+            let versions = try await visit.inTime { try await catalog.versions(of: home, as: caller) }
+            return try await images.find(
+                Self.digest(tag.replacing("-", with: ":")), isManifest: true, in: versions, as: caller, for: visit)
+        }
         let version =
             named == nil && isOllama
             ? try await visit.inTime { try await catalog.version(of: name, nil, as: caller) } : named
@@ -203,14 +209,27 @@ struct OCIDoor: Sendable {
         let model = try await visit.inTime { try await catalog.open(version, as: caller) }
         guard isOllama else { return (try await images.image(of: model, as: caller).manifest, model) }
         let files = OllamaFiles(model.files)
-        for file in named == nil ? files.weights(quantised: tag) : files.usualWeights {
+        var models: [ModelFile] = []
+        for file in named == nil ? files.weights(quantised: tag) : files.weights {
             let job = try kinds.job(ModelReference(name: name, version: file.sha256)) { outcome in
                 if case .success = outcome { Limits.cardTime } else { .zero }
             } work: {
                 let head = try model.bytes(of: file.path, in: 0..<min(file.bytes, Limits.peekedBytesMax))
                 return OllamaFiles.isModel(try await ByteSource(head).collect())
             }
-            if try await job.value() == true { return (files.image(of: file).manifest, model) }
+            if try await job.value() == true { models.append(file) }
+        }
+        if let file = files.choice(among: models, quantised: named == nil ? tag : nil) {
+            return (files.image(of: file).manifest, model)
+        }
+        guard models.isEmpty else {
+            let choices = models.map { file in
+                "for \(file.path), \(files.image(of: file).manifest.digest.replacing(":", with: "-"))"
+            }
+            throw Refusal(
+                .conflict, code: "TAG_INVALID",
+                "\(name):\(tag) could mean several GGUF files. Pull one by its own tag: "
+                    + "\(choices.joined(separator: "; ")).")
         }
         guard named != nil else { return nil }
         throw Refusal(

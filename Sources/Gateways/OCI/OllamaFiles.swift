@@ -6,6 +6,7 @@ struct OllamaFiles: Sendable {
     /// The GGUF files that may be a whole model each.
     let weights: [ModelFile]
     private let projectors: [ModelFile]
+    private let splitPaths: [String]
     /// The name of each split file, as words, without its `-00001-of-00003`.
     private let splitNames: [[Substring]]
     /// What goes with any of them.
@@ -25,6 +26,7 @@ struct OllamaFiles: Sendable {
         }
         weights = all.filter { !isProjector($0) && splitName($0) == nil }
         splitNames = all.compactMap(splitName)
+        splitPaths = all.filter { !isProjector($0) && splitName($0) != nil }.map(\.path)
         projectors = all.filter(isProjector)
         var extras: [(role: String, file: ModelFile)] = []
         for role in ["template", "system", "params"] {
@@ -60,8 +62,31 @@ struct OllamaFiles: Sendable {
         return ending + Self.shortestFirst(inside)
     }
 
-    /// The weights for a client that names no quantisation, the best choice first.
-    var usualWeights: [ModelFile] { weights(endingIn: Self.usual) + weights.sorted { $0.bytes < $1.bytes } }
+    /// The file that a client means, or nil if that is ambiguous.
+    ///
+    /// - Parameter models: those of `weights(quantised: tag)`, or without a tag of `weights`, that are models.
+    func choice(among models: [ModelFile], quantised tag: String?) -> ModelFile? {
+        let split = splitPaths.filter { path in
+            tag.map { Self.words(of: path).firstRange(of: Self.words(of: $0)) != nil } ?? true
+        }
+        guard Set((models.map(\.path) + split).map(Self.modelName)).count == 1 else { return nil }
+        let isOpen = tag == nil && models.count > 1
+        let paths = Set(models.map(\.path))
+        let fitting = isOpen ? weights(endingIn: Self.usual).filter { paths.contains($0.path) } : models
+        // `Q8_0` means `m-Q8_0`, and not `m-UD-Q8_0` beside it.
+        guard let plain = fitting.first else { return nil }
+        let length = Self.words(of: plain.path).count
+        return fitting.dropFirst().allSatisfy { Self.words(of: $0.path).count > length } ? plain : nil
+    }
+
+    /// The words of a path that the quantisations of one model, and their parts, have in common.
+    private static func modelName(in path: String) -> [Substring] {
+        let all: [Substring] = path.split(separator: "/").flatMap { words(of: String($0)) }
+        return all.filter { word in
+            let numbersPart = word == "of" || (word.count == 5 && UInt(word) != nil)
+            return !numbersPart && !isQuantisation(word) && !["ud", "i1", "imat"].contains(word)
+        }
+    }
 
     private func weights(endingIn tag: String) -> [ModelFile] {
         guard tag.first?.isLetter == true else { return [] }

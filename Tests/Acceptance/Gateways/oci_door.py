@@ -166,6 +166,8 @@ def test_ollama_pulls_a_gguf_model(world):
     door.run("conda/ollama", "pull", "--insecure", f"{door.host}/library/tiny:1", says="success", OLLAMA_HOST=host)
     blobs = files_in(door.home / ".ollama/models/blobs").values()
     expect(content["t-Q4_K_M.gguf"] in blobs, "ollama has not got the usual quantisation")
+    own = digest(door.get("/v2/tiny/manifests/q8_0", OLLAMA).body).replace(":", "-")
+    door.run("conda/ollama", "pull", "--insecure", f"{door.host}/library/tiny:{own}", says="success", OLLAMA_HOST=host)
     door.run("conda/ollama", "pull", "--insecure", f"{door.host}/org/plain", status=1, says="GGUF", OLLAMA_HOST=host)
     server.process.terminate()
 
@@ -187,7 +189,7 @@ def test_ollama_gets_only_models_and_finds_long_quantisations(world):
     store("model", "push", "org/m@1", write_files(world.path("model"), content), "--allow-incomplete")
     store.publish("org/matrix@1", content={"m.gguf": other(b"imatrix")})
     door = Gateway(store)
-    for tag, name in [("latest", "Q8_0"), ("UD-Q4_K_XL", "UD-Q4_K_XL"), ("ud-q4_k_xl", "UD-Q4_K_XL"),
+    for tag, name in [("UD-Q4_K_XL", "UD-Q4_K_XL"), ("ud-q4_k_xl", "UD-Q4_K_XL"),
                       ("Q4_K_XL", "Q4_K_XL"), ("IQ3_S", "IQ3_S-imat"), ("Q8_0", "Q8_0"),
                       ("Q4_K_M", "v2-Q4_K_M-imat")]:
         layers = door.get(f"/v2/org/m/manifests/{tag}", OLLAMA).json["layers"]
@@ -196,6 +198,23 @@ def test_ollama_gets_only_models_and_finds_long_quantisations(world):
     for tag in ("imatrix", "lora-Q4_K_M", "UD-Q8_0", "v2", "IQ3", "F16", "Q4_0", "Q6_K"):
         door.get(f"/v2/org/m/manifests/{tag}", OLLAMA, 404)
     door.get("/v2/org/matrix/manifests/latest", OLLAMA, 422)
+
+
+def test_ollama_is_told_the_choices_where_several_files_fit(world):
+    """Each choice has a tag, also in a version that is not the latest."""
+    store = Local(world)
+    cases = [("1", "m-Q4_K_M-imat.gguf", "m-IQ1_S-imat.gguf"), ("2", "m-Q8_0.gguf", "draft/m-Q4_K_M.gguf"),
+             ("Q8_0", "m-Q8_0.gguf", "m-draft-Q8_0.gguf")]
+    contents = [{main: gguf(64), other: gguf()} for _, main, other in cases]
+    for version, content in enumerate(contents, 1):
+        store.publish(f"org/m@{version}", content=content)
+    door = Gateway(store)
+    for (tag, _, _), content in zip(cases, contents, strict=True):
+        refusal = door.get(f"/v2/org/m/manifests/{tag}", OLLAMA, 409).json["errors"][0]["message"]
+        choices = re.findall(r"for (\S+), (sha256-\w+)", refusal)
+        same({path: door.get(f"/v2/org/m/manifests/{own}", OLLAMA).json["layers"][0]["digest"]
+              for path, own in choices},
+             {path: digest(data) for path, data in content.items()}, f"the choices for {tag}")
 
 
 def test_ollama_takes_no_tag_of_the_upstream_for_the_ending_of_a_file(world):

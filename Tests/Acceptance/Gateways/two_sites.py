@@ -280,10 +280,10 @@ def test_a_restored_snapshot_of_a_standby_gives_no_number_of_an_upload_twice(wor
 
 def test_a_standby_gives_ollama_no_file_for_the_name_of_a_version_that_it_lacks(world):
     primary, standby = pair(world)
-    primary.publish("team/m@v1", content={"m-v2.gguf": gguf(), "m-Q8_0.gguf": gguf()})
+    primary.publish("team/m@v1", content={"m-v2.gguf": gguf(), "m-v2-Q4_K_M.gguf": gguf()})
     await_standby(primary, standby)
     pause_link(standby)
     primary.publish("team/m@v2", content={"m-v2.gguf": gguf(64)})
     primary.kill_all()
-    for tag, status in (("v2", 503), ("Q8_0", 200), ("v1", 200)):
+    for tag, status in (("v2", 503), ("Q4_K_M", 200), ("v1", 200)):
         node_door(standby).get(f"/v2/team/m/manifests/{tag}", {"User-Agent": "ollama/0.12"}, status)
