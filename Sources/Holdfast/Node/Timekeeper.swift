@@ -56,8 +56,9 @@ struct Timekeeper: Sendable {
         let (state, shared) = (node.state, try await node.read { try KeptTimes.shared(in: $0) })
         // A standby must not copy the primary's times into its own row, or the primary could not shorten them.
         let stored = state.site.refusalOfWrites == nil ? state.keptTimes.atLeast(shared) : state.keptTimes
+        let wish = Self.wish(of: settings, members: members.count, kept: state.keptTimes.atLeast(shared))
         let times = stored.following(
-            settings, areAll: settings.count == members.count, areOfServers: configuration.isServer)
+            [wish], areAll: settings.count == members.count, areOfServers: configuration.isServer)
         let isUnshared =
             state.site.role == .primary && state.site.refusalOfWrites == nil && state.applied.revision > 0
             && times.shared != shared
@@ -65,6 +66,37 @@ struct Timekeeper: Sendable {
         if case .refused(let refusal) = try await node.propose(.audit(.retain(times)), patience: .seconds(10)) {
             throw refusal
         }
+        guard configuration.isServer else { return }
+        for (path, name, usual) in Self.fields where times[keyPath: path] != stored[keyPath: path] {
+            let (old, new) = (stored[keyPath: path] ?? usual, times[keyPath: path] ?? usual)
+            guard old != new else { continue }
+            node.log(
+                .notice, "The members' settings have changed how long the cluster keeps things.",
+                ["setting": name, "from": String(old), "to": String(new)])
+        }
+    }
+
+    /// What the settings of those members that answered ask for together; nil where a time stays as it is.
+    ///
+    /// A member that leaves a setting out, or does not answer, stands for the time that is kept now, which is the default
+    /// while none is stored. So any member can lengthen a time, and only all of them can shorten it.
+    static func wish(of settings: [KeptTimes], members: Int, kept: KeptTimes) -> KeptTimes {
+        var wish = KeptTimes()
+        for (path, _, usual) in fields {
+            let asked: [UInt64] = settings.compactMap { $0[keyPath: path] }
+            let now: UInt64 = kept[keyPath: path] ?? usual
+            if let longest = asked.max(), longest >= now || asked.count == members { wish[keyPath: path] = longest }
+        }
+        return wish
+    }
+
+    private static var fields: [(path: WritableKeyPath<KeptTimes, UInt64?>, name: String, usual: UInt64)] {
+        [
+            (\.history, "historyMilliseconds", KeptTimes.historyDefault),
+            (\.audit, "auditMilliseconds", KeptTimes.auditDefault),
+            (\.grace, "bucketGraceMilliseconds", KeptTimes.graceDefault),
+            (\.graceMax, "bucketGraceMillisecondsMax", KeptTimes.graceMaxDefault),
+        ]
     }
 }
 
@@ -81,7 +113,13 @@ extension NodeServices {
     func storedSpans() async throws(ReplicaCore.Refusal) -> Timekeeper.Spans? {
         let now = state
         guard now.featureVersion >= FeatureVersion.sixth else { return nil }
-        let times = now.keptTimes.atLeast(try await read { try KeptTimes.shared(in: $0) })
+        var shared = try await read { try KeptTimes.shared(in: $0) }
+        // A primary that has stored nothing keeps the defaults, and its standby keeps nothing for less time.
+        if now.site.role == .standby, !now.keptTimes.isInherited {
+            shared = KeptTimes(
+                history: shared.history ?? KeptTimes.historyDefault, audit: shared.audit ?? KeptTimes.auditDefault)
+        }
+        let times = now.keptTimes.atLeast(shared)
         return Timekeeper.Spans(times, hasDefaults: !times.isInherited)
     }
 }
