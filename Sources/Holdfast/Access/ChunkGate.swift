@@ -31,7 +31,7 @@ struct ChunkGate: Sendable {
         let rights = rights
         var model = try await version(of: get)
         if rights.seesEveryChunk, !readsOnlyVersions {
-            if model == nil { try await logProtected([get.id], action: "model.read") }
+            if model == nil { try await logProtected([get.id], action: "model.read", isOfAll: true) }
             return model
         }
         if model?.record.isDeleted ?? true, !running.contains(model?.record.uploadNumber ?? 0),
@@ -88,16 +88,21 @@ struct ChunkGate: Sendable {
     }
 
     /// Logs the protected versions whose chunks the sender takes without naming them, as a backup or a copy does.
-    func logProtected(_ ids: [ChunkID], action: String, except name: String? = nil) async throws(HoldfastError) {
+    ///
+    /// - Parameter isOfAll: whether the sender takes every version that has a chunk. Otherwise the oldest one is logged.
+    func logProtected(
+        _ ids: [ChunkID], action: String, except name: String? = nil, isOfAll: Bool = false
+    ) async throws(HoldfastError) {
         let policies = parts.state.access.policies
         guard policies.all.contains(where: \.isProtected) else { return }
         let labels = try await read { rights, point, rows in
             var labels: Set<String> = []
             for id in ids {
-                let model = try rights.version(with: id, at: point, rows: rows) {
-                    $0.name != name && policies.isProtected($0.name)
+                _ = try rights.version(with: id, at: point, rows: rows) { model in
+                    guard model.name != name, policies.isProtected(model.name) else { return false }
+                    labels.insert("\(model.name)@\(model.version)")
+                    return !isOfAll
                 }
-                if let model { labels.insert("\(model.name)@\(model.version)") }
             }
             return labels
         }
