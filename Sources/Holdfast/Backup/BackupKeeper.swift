@@ -89,6 +89,9 @@ final class BackupKeeper: Sendable {
     var settings: RepositorySettings { state.withLock { $0.settings } }
     var standing: BackupRepository.Standing { state.withLock { $0.standing } }
 
+    /// Whether this node has neither read the repository nor failed at it since it began to lead.
+    var isUnread: Bool { state.withLock { $0.catalog == nil && $0.standing.failures.isEmpty } }
+
     /// Takes the newest settings, and starts or stops the schedule.
     func take(_ settings: RepositorySettings, noted: BackupRepository.Standing, duty: Duty?) {
         let revision = node.state.applied.revision

@@ -300,7 +300,14 @@ final class BackupService: Sendable {
     var conditions: [Condition] {
         guard isInCharge else { return [] }
         let now = WallClock.milliseconds
-        var all = repositories.flatMap { $0.conditions(at: now) }
+        // After a switchover, only the repository can tell whether it has a backup. A server reads it at once.
+        let keepers = entries.withLock { $0 }.compactMapValues { $0.keeper }
+        let unread: [String] = configuration.isServer ? keepers.filter { $0.value.isUnread }.map { $0.key } : []
+        var all: [Condition] = repositories.flatMap { (repository) -> [Condition] in
+            let found = repository.conditions(at: now)
+            guard unread.contains(repository.name) else { return found }
+            return found.filter { $0.id != ConditionFacts.Kind.backupMissing.rawValue }
+        }
         if node.state.bucket == nil, node.state.publishedRevision > 0, let lack = repositories.lackOfModels {
             all.append(lack)
         }
