@@ -167,7 +167,7 @@ struct BackupRestore: AsyncParsableCommand {
     }
 }
 
-/// `backup extract [ID] --model NAME | --keys PREFIX`.
+/// `backup extract [ID] --model NAME | --keys PREFIX | --all-keys`.
 struct BackupExtract: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "extract",
@@ -192,6 +192,9 @@ struct BackupExtract: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Restore all keys with this prefix.", valueName: "prefix"))
     var keys: String?
 
+    @Flag(help: "Restore every key.")
+    var allKeys = false
+
     @Option(name: .customLong("as"), help: ArgumentHelp("Restore under this name or prefix.", valueName: "name"))
     var newName: String?
 
@@ -211,7 +214,12 @@ struct BackupExtract: AsyncParsableCommand {
     var global: GlobalOptions
 
     func run() async throws {
-        guard (model == nil) != (keys == nil) else { throw Failure.usage("Give either --model NAME or --keys PREFIX.") }
+        guard [model != nil, keys != nil, allKeys].filter({ $0 }).count == 1 else {
+            throw Failure.usage("Give either --model NAME or --keys PREFIX, or --all-keys.")
+        }
+        guard keys != "" else {
+            throw Failure.usage("--keys is empty. Name a prefix, or restore every key with --all-keys.")
+        }
         guard model == nil || (moment.at == nil && moment.revision == nil) else {
             throw Failure.usage("A version never changes, so it needs no moment. Name it as NAME@VERSION.")
         }

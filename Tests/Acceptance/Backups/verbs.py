@@ -70,6 +70,9 @@ def test_extract_replaces_keys_and_deletes_none(world):
         keys |= changes
         same(site.keys(), keys, f"after {options}, the keys are")
     site("backup", "extract", "--keys", "nothing/", status=3, says="No key")
+    site("backup", "extract", "--keys", "", status=64, says="--all-keys")
+    site("backup", "extract", "--all-keys", "--dry-run", says="would write")
+    same(site.keys(), keys, "after an empty prefix, the keys are")
 
 
 def test_the_kinds_differ_only_in_what_they_send(world):
