@@ -138,7 +138,10 @@ struct BackupList: AsyncParsableCommand {
 
     private func warnings(_ catalog: BackupCatalog, _ own: BackupRepository?) -> [String] {
         var lines: [String] = []
-        if let schedule = own?.schedule, schedule.verifySeconds > 0, schedule.sampleBytes > 0,
+        // No schedule runs in a store that a command opens for a moment.
+        var isServed = true
+        if case .local? = try? global.place() { isServed = false }
+        if isServed, let schedule = own?.schedule, schedule.verifySeconds > 0, schedule.sampleBytes > 0,
             let bytes = catalog.backups.map(\.bytes).max()
         {
             let rounds = (Double(bytes) / Double(schedule.sampleBytes)).rounded(.up)

@@ -105,6 +105,10 @@ struct DiskKey {
         if isNewDirectory {
             StandardError.line("\(directory) is encrypted. Keep a copy of the key \(path) in a safe place.")
         }
+        warnIfOnDisk(of: directory)
+    }
+
+    func warnIfOnDisk(of directory: String) {
         if liesOnDisk(of: directory) {
             StandardError.line(
                 "Warning: the key lies on the same disk as the data, so a thief gets both. Move \(path) to another "
@@ -165,8 +169,10 @@ extension NodeCommand {
         func run() async throws {
             let key = DiskKey(file: keyFile)
             if let newKeyFile {
-                let new = try DiskKey(file: newKeyFile).readAsNew(for: data)
+                let newKey = DiskKey(file: newKeyFile)
+                let new = try newKey.readAsNew(for: data)
                 try key.tryingReadings { read in try DiskEncryption.changeSecret(of: data, from: read(), to: new) }
+                newKey.warnIfOnDisk(of: data)
             } else {
                 try key.unlock(data, encrypting: encrypt)
             }

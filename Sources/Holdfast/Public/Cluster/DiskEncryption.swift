@@ -36,9 +36,9 @@ public enum DiskEncryption {
         guard isNeeded, !isEncrypted(directory), !isEncrypted(FileTree.parent(of: directory)) else { return }
         throw HoldfastError(
             .invalidArgument,
-            "The cluster keeps its data encrypted, and \(directory) would hold all of it in plain. Use an empty "
-                + "directory with 'serve --encrypt', or prepare one with: holdfast node unlock --encrypt --data DIR. "
-                + otherMeans)
+            "The cluster keeps its data encrypted, and \(directory) would hold all of it in plain. Encrypt an empty "
+                + "directory first with 'holdfast node unlock --encrypt --data DIR', and use that one. A node that joins "
+                + "can do so itself, with 'serve --encrypt'. " + otherMeans)
     }
 
     /// Protects the directory's key with another secret. The node may run meanwhile.
