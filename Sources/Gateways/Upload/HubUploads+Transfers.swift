@@ -40,8 +40,9 @@ extension HubUploads {
             let files = try asked.files.map { file in
                 try Commit.check(newPath: file.path)
                 let old = base?.files.file(at: file.path)
+                let isRecordOfPull = ModelPath.parts(of: file.path).last == ModelPath.recordName
                 // As in git, the patterns do not count for a file that the branch has.
-                let isIgnored = try old == nil && rules.ignores(file.path)
+                let isIgnored = try old == nil && (isRecordOfPull || rules.ignores(file.path))
                 if !isIgnored, old?.bytes != file.size { newBytes += try Self.checked(size: file.size ?? 0) }
                 // Clients know an `lfs` file by its SHA-256. They send an empty one in the commit, and know it as git does.
                 let oid = old.map { $0.bytes == 0 ? "e69de29bb2d1d6434b8b29ae775ad8c2e48c5391" : $0.sha256 }

@@ -293,6 +293,12 @@ def test_a_gitignore_with_classes_and_odd_slashes_is_read_as_by_git(world):
     same([each["shouldIgnore"] for each in answer.json["files"]], [True, True, False, False], "the ignored files are")
 
 
+def test_an_upload_leaves_out_the_record_of_a_pull(world):
+    asked = {"files": [{"path": path, "size": 1} for path in (".holdfast-pull", "a/.holdfast-pull", "config.json")]}
+    answer = node_door(world.site()).request("POST", f"{API}/preupload/main", asked)
+    same([each["shouldIgnore"] for each in answer.json["files"]], [True, True, False], "the ignored files are")
+
+
 def test_a_branch_that_was_deleted_elsewhere_is_not_empty_again(world):
     """Both had no commit at first, and became aliases by the command line."""
     door = node_door(site := world.site())
