@@ -220,11 +220,16 @@ struct OCIDoor: Sendable {
             if try await job.value() == true { models.append(file) }
         }
         if let file = files.choice(among: models, quantised: named == nil ? tag : nil) {
-            return (files.image(of: file).manifest, model)
+            if let image = files.image(of: file) { return (image.manifest, model) }
+            throw Refusal(
+                .conflict, code: "TAG_INVALID",
+                "Several projectors could belong to \(file.path). Push a version in which only its own mmproj file "
+                    + "has the model's name, or lies in its folder.")
         }
         guard models.isEmpty else {
-            let choices = models.map { file in
-                "for \(file.path), \(files.image(of: file).manifest.digest.replacing(":", with: "-"))"
+            let choices = models.map { (file: ModelFile) -> String in
+                let own: String? = files.image(of: file)?.manifest.digest.replacing(":", with: "-")
+                return "for \(file.path), \(own ?? "none, because several projectors could belong to it")"
             }
             throw Refusal(
                 .conflict, code: "TAG_INVALID",

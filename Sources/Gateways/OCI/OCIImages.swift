@@ -86,7 +86,7 @@ actor OCIImages {
         var (images, layers) = try await offThePool {
             let ollama = OllamaFiles(model.files)
             let canBeImage = OCIImage.obstacle(in: model.files) == nil
-            return (ollama.weights.map(ollama.image), canBeImage ? TarLayer.layers(of: model.files) : nil)
+            return (ollama.weights.compactMap(ollama.image), canBeImage ? TarLayer.layers(of: model.files) : nil)
         }
         var isComplete = true
         if let layers {

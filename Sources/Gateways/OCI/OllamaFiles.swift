@@ -35,14 +35,32 @@ struct OllamaFiles: Sendable {
         self.extras = extras
     }
 
-    /// The image with one of `weights`, and the first projector among those that share the most folders with it.
-    func image(of file: ModelFile) -> OCIImage {
+    /// The image with one of `weights`, and its projector among those that share the most folders with it.
+    /// Nil if these are the projectors of several models, and their names do not tell which is the right one.
+    func image(of file: ModelFile) -> OCIImage? {
         func nearness(_ other: ModelFile) -> (Int, Int) {
             let shared: Int = zip(file.path.utf8, other.path.utf8).prefix { $0 == $1 }.count { $0.0 == .slash }
             return (shared, -other.path.utf8.count { $0 == .slash })
         }
-        let projector = projectors.min { nearness($0) > nearness($1) }.map { [(role: "projector", file: $0)] } ?? []
+        var fitting = projectors
+        if let nearest = projectors.min(by: { nearness($0) > nearness($1) }) {
+            fitting = projectors.filter { nearness($0) == nearness(nearest) }
+        }
+        if Set(fitting.map(Self.owner)).count > 1 {
+            let own = Self.owner(of: file)
+            fitting = fitting.filter { !Self.owner(of: $0).isEmpty && Self.owner(of: $0).isSubset(of: own) }
+            let longest: Int? = fitting.map { Self.owner(of: $0).count }.max()
+            fitting = fitting.filter { Self.owner(of: $0).count == longest }
+            guard Set(fitting.map(Self.owner)).count == 1 else { return nil }
+        }
+        let projector = fitting.first.map { [(role: "projector", file: $0)] } ?? []
         return OCIImage(forOllama: [("model", file)] + projector + extras)
+    }
+
+    /// The words of a path that say to which model the weights or the projector belong.
+    private static func owner(of file: ModelFile) -> Set<Substring> {
+        let all: [Substring] = modelName(in: file.path).flatMap { $0.split(separator: "_") }
+        return Set(all.filter { !isQuantisation($0) && $0 != "mmproj" && $0 != "model" })
     }
 
     /// The weights of this quantisation, such as `Q8_0` or `UD-Q4_K_XL`. Names that end in it come first.
@@ -70,7 +88,7 @@ struct OllamaFiles: Sendable {
             tag.map { Self.words(of: path).firstRange(of: Self.words(of: $0)) != nil } ?? true
         }
         guard Set((models.map(\.path) + split).map(Self.modelName)).count == 1 else { return nil }
-        let isOpen = tag == nil && models.count > 1
+        let isOpen = tag == nil && models.count + split.count > 1
         let paths = Set(models.map(\.path))
         let fitting = isOpen ? weights(endingIn: Self.usual).filter { paths.contains($0.path) } : models
         // `Q8_0` means `m-Q8_0`, and not `m-UD-Q8_0` beside it.

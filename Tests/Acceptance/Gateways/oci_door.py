@@ -217,6 +217,21 @@ def test_ollama_is_told_the_choices_where_several_files_fit(world):
              {path: digest(data) for path, data in content.items()}, f"the choices for {tag}")
 
 
+def test_ollama_gets_no_substitute_for_a_split_file_or_a_projector(world):
+    store = Local(world)
+    split = {name: gguf() for name in ("m-Q8_0-00001-of-00002.gguf", "m-Q8_0-00002-of-00002.gguf", "m-Q2_K.gguf")}
+    store("model", "push", "org/split@1", write_files(world.path("split"), split), "--allow-incomplete")
+    content = {"b-Q8_0.gguf": gguf(), "c-Q2_K.gguf": gguf(64), "mmproj-a-F16.gguf": gguf(96),
+               "mmproj-b-F16.gguf": gguf(128), "mmproj-b-F32.gguf": gguf(160)}
+    store.publish("org/m@1", content=content)
+    door = Gateway(store)
+    door.get("/v2/org/split/manifests/latest", OLLAMA, 409)
+    door.get("/v2/org/split/manifests/Q2_K", OLLAMA)
+    door.get("/v2/org/m/manifests/Q2_K", OLLAMA, 409)
+    same([layer["digest"] for layer in door.get("/v2/org/m/manifests/Q8_0", OLLAMA).json["layers"]],
+         [digest(content[name]) for name in ("b-Q8_0.gguf", "mmproj-b-F16.gguf")], "the layers are")
+
+
 def test_ollama_takes_no_tag_of_the_upstream_for_the_ending_of_a_file(world):
     hub, store = FakeHub(world), Local(world)
     hub.tags["org/m", "v2"] = hub.commit("org/m", {"m-v2.gguf": gguf()})
