@@ -60,6 +60,14 @@ extension GlobalOptions {
         }
     }
 
+    /// The tokens that a file has now. Nil if it is gone, or is a pipe, which can be read only once.
+    static func tokens(rereading path: String) throws -> [Token]? {
+        var file = stat()
+        guard stat(TypedPath.expanded(path), &file) == 0, file.st_mode & S_IFMT == S_IFREG else { return nil }
+        let bytes = try Input.file(path, limit: 64 << 10, what: "the token")
+        return try Token.list(String(decoding: bytes, as: UTF8.self), from: path)
+    }
+
     /// The tokens in a file, or on standard input for `-`.
     static func tokens(inFile path: String) throws -> [Token] {
         if let known = tokenFiles.withLock({ $0[path] }) { return known }

@@ -48,10 +48,6 @@ actor RenewedConnection {
             let named = try global.tokens()
             return named.isEmpty ? try Token.find() : named
         }
-        // A pipe can be read only once.
-        var file = stat()
-        guard stat(TypedPath.expanded(path), &file) == 0, file.st_mode & S_IFMT == S_IFREG else { return tokens }
-        let bytes = try Input.file(path, limit: 64 << 10, what: "the token")
-        return try Token.list(String(decoding: bytes, as: UTF8.self), from: path)
+        return try GlobalOptions.tokens(rereading: path) ?? tokens
     }
 }

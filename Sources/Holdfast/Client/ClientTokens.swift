@@ -13,10 +13,10 @@ final class ClientTokens: Sendable {
     private let tokens: Mutex<[Token]>
     private let find: (@Sendable () throws -> [Token])?
 
-    /// Exactly these tokens.
-    init(_ tokens: [Token]) {
+    /// These tokens, and after a refusal those that `find` gives.
+    init(_ tokens: [Token], later find: (@Sendable () throws -> [Token])? = nil) {
         self.tokens = Mutex(tokens)
-        find = nil
+        self.find = find
     }
 
     /// Looks for the tokens now and after each refusal, so that a process takes a new token without a restart.

@@ -269,7 +269,9 @@ public final class HoldfastNode: Sendable {
             targets.append(endpoint)
         }
         let tokens =
-            configuration.tokens.isEmpty ? try ClientTokens(finding: Token.find) : ClientTokens(configuration.tokens)
+            configuration.tokens.isEmpty
+            ? try ClientTokens(finding: Token.find)
+            : ClientTokens(configuration.tokens, later: configuration.laterTokens)
         let threads = try TransferThreads.count(configuration.transferThreads)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1 + threads)
         let loops = ClientLoops(request: group.next(), bulk: (0..<threads).map { _ in group.next() })

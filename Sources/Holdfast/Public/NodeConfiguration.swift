@@ -24,6 +24,8 @@ public struct NodeConfiguration: Sendable {
     /// Who a client is. It sends each node the first token that is for that node's cluster. If the list is empty, the
     /// client takes `HOLDFAST_TOKEN`, `HOLDFAST_TOKEN_FILE` or the saved logins: see `Token.find`.
     public var tokens: [Token] = []
+    /// Gives what replaces `tokens` after a refusal. Nil keeps them.
+    package var laterTokens: (@Sendable () throws -> [Token])?
     /// Whether a local node makes a store if there is none. If not, `start` throws `notFound`.
     public var createsStore = true
     /// Where a member listens, `HOST:PORT`; port 0 lets the system choose. Nil takes the member's own address from its directory.

@@ -61,12 +61,16 @@ struct GatewayCommand: AsyncParsableCommand {
         var logger = Logger(label: "holdfast") { _ in log.handler }
         logger.logLevel = try global.logger(default: .info).logLevel
         let place = try global.place()
-        let configuration = try global.configuration(opening: place, creating: true)
+        var configuration = try global.configuration(opening: place, creating: true)
+        if let path = global.tokenFile {
+            let first = configuration.tokens
+            configuration.laterTokens = { try GlobalOptions.tokens(rereading: path) ?? first }
+        }
         let scratch = try GatewayScratch(logger: logger)
         defer { scratch.remove() }
         var options = Gateway.Options(directory: scratch.path, anonymousModels: opened, upstream: upstream)
         options.isOnLoopback = true
-        try await Interrupt.cancelling(within: .seconds(9)) { [logger, options] in
+        try await Interrupt.cancelling(within: .seconds(9)) { [configuration, logger, options] in
             let node = try await place.open(configuration, logger: logger)
             do {
                 try await Self.serve(node, at: address, options, logger: logger)

@@ -201,3 +201,14 @@ def test_s3_keys_work_wherever_their_token_does(world):
     restored = Site.restore(world, place)
     signed_get(node_door(restored), keys, "team/m", 403)
     signed_get(node_door(restored), keys_of(restored, restored.token), "team/m")
+
+
+def test_a_gateway_reads_its_token_file_again(world):
+    site, file = world.site(), world.path("token")
+    file.write_text(new_token(site, "old"))
+    door = Gateway(site, "--token-file", str(file), is_open=False).acting(site.token)
+    file.write_text(new_token(site, "new"))
+    site("access", "token", "revoke", "old")
+    site.publish("team/m@1", content=FILES)
+    path = "/team/m/resolve/main/config.json"
+    eventually("the gateway had its new token", lambda: door.get(path, status=None).status == 200)
