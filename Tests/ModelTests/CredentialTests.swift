@@ -20,6 +20,7 @@ import Testing
         ("training_args.bin", "\0\0\0hold_" + noise(100) + "qdX\u{10}\0"),
         ("memo.bin", "\0\0\0hf_" + noise(34) + "q_X\u{10}\0"),
         ("far.log", String(repeating: " ", count: (64 << 10) - 10) + "hf_" + noise(34) + " "),
+        ("train.log", "\u{1b}[1;32mhf_" + noise(34) + "\u{1b}[0m\n"),
         ("deploy", begin + "\n" + noise(70) + "\n"),
         ("old.pem", begin + "\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n" + noise(64) + "\n"),
         ("account.json", "{\"private_key\": \"" + begin + "\\n" + noise(64) + "\\n\"}"),
@@ -50,6 +51,21 @@ import Testing
         selection.allowsCredentials = true
         #expect(try PushPlan(path: scratch.path, selection: selection).files.count == 1)
         try await pushStream(path, text, allowing: true)
+    }
+
+    @Test func `a token in a message or a label is refused`() throws {
+        let token = "hf_" + Self.noise(34)
+        #expect(throws: HoldfastError.self) { try CredentialScan.check(message: "with " + token, labels: [:]) }
+        #expect(throws: HoldfastError.self) { try CredentialScan.check(message: "", labels: ["hub": token]) }
+        try CredentialScan.check(message: "", labels: ["commit": Self.noise(40)])
+    }
+
+    @Test func `a pattern with a slash at its end leaves out a link to a directory`() throws {
+        let scratch = try ScratchDirectory()
+        try scratch.write("d/step-1/a", [1])
+        #expect(symlink("step-1", scratch("d/last")) == 0)
+        let selection = try FileSelection(include: [], exclude: ["last/"])
+        #expect(try PushPlan(path: scratch("d"), selection: selection).files.map(\.path) == ["step-1/a"])
     }
 
     @Test func `vocabularies, placeholders and public keys are no credentials`() throws {

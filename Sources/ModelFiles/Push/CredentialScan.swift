@@ -1,11 +1,11 @@
 internal import Glibc
-internal import HoldfastBase
+package import HoldfastBase
 
 /// Looks for tokens and private keys in one file of a push.
 ///
 /// It knows only secrets that have a mark of their own, so vocabularies and placeholders pass. It reads up to 8 MiB of
 /// a text file, and only 64 KiB of any other file, such as weights.
-struct CredentialScan {
+package struct CredentialScan {
     /// Longer texts are data.
     private static let textBytesMax = 8 << 20
     /// Enough for a small pickle, such as the arguments of a training run.
@@ -31,6 +31,16 @@ struct CredentialScan {
             guard !bytes.isEmpty else { return try scan.finish() }
             try scan.take(bytes)
         }
+    }
+
+    /// Throws `invalidArgument` if the message or a label of a version holds a credential.
+    package static func check(message: String, labels: [String: String]) throws(HoldfastError) {
+        let lines: [String] = [message] + labels.map { "\($0.key)=\($0.value)" }
+        guard let found = finding(in: Array((lines.joined(separator: "\n") + "\n").utf8), isEnd: true) else { return }
+        throw HoldfastError(
+            .invalidArgument,
+            "Nothing was published, because the message or a label holds \(found), which every reader of the model "
+                + "would get. Remove it. If it is no secret, push with --allow-credentials.")
     }
 
     /// Takes the next bytes of the file. Throws `invalidArgument` for a credential.
@@ -126,8 +136,9 @@ struct CredentialScan {
 
     private static func token(_ word: ArraySlice<UInt8>) -> String? {
         guard word.prefix(12).contains(where: isDash) else { return nil }
-        // The letter of an escape such as \n, or a length, may stand before a token.
-        for word in [word, word.dropFirst()] {
+        // The letter of an escape such as \n, a length, or the end of a colour code (32m) may stand before a token.
+        let behindNumber: ArraySlice<UInt8> = word.drop(while: { $0 &- UInt8(ascii: "0") < 10 })
+        for word in [word, word.dropFirst(), behindNumber.dropFirst()] {
             for form in forms {
                 for prefix in form.prefixes where word.starts(with: prefix.utf8) {
                     let rest = word.dropFirst(prefix.utf8.count)

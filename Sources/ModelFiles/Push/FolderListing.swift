@@ -115,7 +115,10 @@ struct FolderListing: Sendable {
         let isDirectory = DirectoryHandle.isDirectory(status)
         let isHubNotes = isDirectory && Clutter.isHubNotes(path)
         if isHubNotes { hubNotes.append(path) }
-        if matches(selection.exclude, path, isDirectory: isDirectory) { return true }
+        // A shell completes the name of a link to a directory with a slash.
+        let target = DirectoryHandle.isFile(status) ? nil : try? directory.status(name, following: true)
+        let leadsToDirectory = target.map { DirectoryHandle.isDirectory($0) } ?? isDirectory
+        if matches(selection.exclude, path, isDirectory: leadsToDirectory) { return true }
         guard name != ModelPath.stagingName else {
             throw HoldfastError(
                 .invalidArgument,

@@ -68,6 +68,9 @@ public struct PushOptions: Sendable {
     func notes() throws(HoldfastError) -> VersionNotes {
         let notes = VersionNotes(message: message, labels: labels)
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
+        // What a cluster has published once must come back from a backup or from the other site.
+        let wasPublished = isStored || isCopy || isRepair
+        if !allowsCredentials, !wasPublished { try CredentialScan.check(message: message, labels: labels) }
         return notes
     }
 }
