@@ -42,6 +42,9 @@ package final class Inspector: Sendable {
         /// The first file with each mark.
         package var examples: [FileMark: String] = [:]
         package var wholeness = Wholeness()
+        package var hasWeights = false
+        /// The first file beside which a loader looks for weights.
+        package var configuration: String?
         package var signature: Result<Endorsement, SignatureFault>
     }
 
@@ -53,7 +56,7 @@ package final class Inspector: Sendable {
 
     /// The detail of an error that means "not yet: ask again".
     static let busyDetail = "inspecting"
-    static let notYet = HoldfastError(
+    package static let notYet = HoldfastError(
         .preconditionFailed, "The leader is still checking the files. Ask again.", details: [busyDetail: "true"])
 
     private let keeper: ChunkKeeper
@@ -171,6 +174,8 @@ package final class Inspector: Sendable {
             let question = SignatureQuestion(signers: subject.signers, time: time)
             var findings = Findings(signature: try inspection.endorsement(question, marks: marks))
             findings.wholeness = check.verdict()
+            findings.hasWeights = manifest.files.contains { FileName($0.path).isOfWeights }
+            findings.configuration = manifest.files.first { FileName($0.path).asksForWeights }?.path
             for (file, mark) in zip(manifest.files, marks) {
                 findings.marks.append(mark)
                 if findings.examples[mark] == nil { findings.examples[mark] = file.path }

@@ -23,10 +23,6 @@ struct Committer {
     private let hadHead: Bool
     private let premises: Premises
 
-    /// The finding of a version whose branch has lost its weights. The files alone do not show that, because a
-    /// tokenizer has none either.
-    private static let lostWeights = "A commit has deleted the model's last file of weights."
-
     private var author: Author { branch.author }
 
     init(_ commit: Commit, to branch: Branch, hadHead: Bool, premises: Premises, spool: Spool, logger: Logger) {
@@ -83,7 +79,7 @@ struct Committer {
         let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
         let lacksWeights =
             !outcome.files.contains { FileName($0.path).isOfWeights }
-            && (head.version?.incomplete == Self.lostWeights
+            && (head.version?.incomplete == Wholeness.lostWeights
                 || (base?.files ?? []).contains { FileName($0.path).isOfWeights })
         guard
             let result = try await publish(
@@ -120,7 +116,7 @@ struct Committer {
         do {
             let model = try await author.store.open(version)
             let files = model.files.map { FileSource(path: $0.path, copying: $0.path, of: model) }
-            let lacksWeights = version.incomplete == Self.lostWeights
+            let lacksWeights = version.incomplete == Wholeness.lostWeights
             _ = try await publish(files, at: head, bytes: version.bytes, isApart: false, lacksWeights: lacksWeights)
         } catch {
             logger.warning(
@@ -210,7 +206,7 @@ struct Committer {
         var options = PushOptions(message: commit.message)
         // A client splits a large upload into several commits, and only the last one is whole.
         options.allowIncomplete = true
-        if lacksWeights { options.labels[ModelVersion.incompleteLabel] = Self.lostWeights }
+        if lacksWeights { options.labels[ModelVersion.incompleteLabel] = Wholeness.lostWeights }
         options.labels[Resolver.authorLabel] = try await author.store.ownToken()?.name
         if isApart { options.labels[Resolver.refLabel] = Resolver.branchPrefix + branch.name }
         // The parent `/` means that this branch starts empty, but `main` already has a commit.

@@ -1,4 +1,5 @@
 internal import ChunkReplication
+internal import Primitives
 internal import ReplicaCore
 
 /// Requests about the policies of models.
@@ -76,10 +77,16 @@ extension Call {
         guard let (model, found) = try await findings(for: &publication) else { return }
         let (name, keeper) = (publication.name, parts.chunks.keeper)
         if let allowingIncomplete {
-            if !allowingIncomplete, let refusal = found.wholeness.refusal { throw refusal }
+            var wholeness = found.wholeness
+            if !found.hasWeights, let configuration = found.configuration,
+                try await followsWeights(model, labels: publication.notes.labels)
+            {
+                wholeness.noteLostWeights(beside: configuration)
+            }
+            if !allowingIncomplete, let refusal = wholeness.refusal { throw refusal }
             // The client may know more than the files show, such as what a commit has deleted.
             let stated = allowingIncomplete ? publication.notes.labels[VersionNotes.incompleteLabel] : nil
-            publication.notes.labels[VersionNotes.incompleteLabel] = stated ?? found.wholeness.label
+            publication.notes.labels[VersionNotes.incompleteLabel] = stated ?? wholeness.label
             guard publication.notes.labels.count <= Limits.labelsMax else {
                 throw HoldfastError(
                     .invalidArgument,
@@ -103,6 +110,32 @@ extension Call {
         error.details[Store.policyDetail] = name
         parts.accessLog.refused("model.publish", name, by: sender, reason: error.message)
         throw error
+    }
+
+    /// Whether a push follows a latest version that has weights, or has lost them. A fetch may be of one file, and a
+    /// Hub client's commit is held against its own branch.
+    private func followsWeights(_ model: ModelVersion, labels: [String: String]) async throws(HoldfastError) -> Bool {
+        guard labels[Resolver.parentLabel] == nil,
+            FetchedVersion(name: model.name, version: model.version, labels: labels) == nil
+        else { return false }
+        let keeper = parts.chunks.keeper
+        let stored = try await keeper.readers.run { () throws(HoldfastError) in
+            try keeper.rows { rows in try ModelReader.resolve(name: model.name, version: nil, rows: rows) }
+        }
+        guard let stored, stored.record.state != .freed else { return false }
+        let latest = ModelVersion(stored)
+        if latest.incomplete == Wholeness.lostWeights { return true }
+        do throws(HoldfastError) {
+            return try await parts.chunks.inspector.findings(
+                of: Inspector.Subject(uploadNumber: stored.record.uploadNumber, model: latest, signers: []),
+                atMilliseconds: stored.record.time,
+                holders: parts.state.now.members.voters.filter { $0 != parts.identity.node }, for: sender.who,
+                deadline: deadline
+            ).hasWeights
+        } catch {
+            if error == Inspector.notYet { throw error }
+            return false  // A version that cannot be read must not keep the next one out.
+        }
     }
 
     fileprivate func checkSignature(_ asked: ModelQuestion) async throws(HoldfastError) -> ModelVersion {

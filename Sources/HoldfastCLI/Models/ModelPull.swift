@@ -24,7 +24,7 @@ struct ModelPull: AsyncParsableCommand {
     var directory: String?
     @Option(help: ArgumentHelp("Pull only this file or folder. Repeat it for more.", valueName: "path"))
     var file: [String] = []
-    @Flag(help: "Also replace or remove files that you have edited.")
+    @Flag(help: "Also replace or remove files that you have edited, or for an incomplete version.")
     var force = false
     @Flag(help: "Leave the files in the page cache, so that they load faster afterwards.")
     var cached = false

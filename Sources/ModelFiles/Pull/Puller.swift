@@ -49,6 +49,13 @@ package struct Puller: Sendable {
                 files, isWhole: paths.isEmpty, in: root, force: force,
                 meter: TransferMeter(totalBytes: bytes, phase: .comparing, progress: progress))
             try await plan.refuseMixture(pulling: files, of: manifest.files, as: model)
+            if !force, let finding = model.incomplete, !plan.outgoing.isEmpty {
+                throw HoldfastError(
+                    .alreadyExists,
+                    "Nothing was changed, because \(model.reference) is incomplete, and would replace or remove files "
+                        + "in '\(root.path)'. \(finding) Pull a whole version, pull into a new directory, or add --force."
+                )
+            }
             var local = await WorkThreads.models.compute { LocalChunks(for: plan.wanted, of: manifest) }
             for path in plan.outgoing where !plan.wanted.isEmpty { try await local.scan(path, in: root) }
             local.pair(with: manifest)

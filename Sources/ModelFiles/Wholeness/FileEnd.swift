@@ -11,10 +11,15 @@ enum FileEnd {
     /// The beginning that shows the format.
     static let headBytes = 1_024
 
+    private static let neverEmpty: Set<Substring> = [
+        "tokenizer.json", "tokenizer_config.json", "vocab.json", "tokenizer.model", "generation_config.json",
+    ]
+
     init(of file: FileBytes, head: [UInt8], named name: FileName) throws(HoldfastError) {
         guard !head.isEmpty else {
             let needsBytes =
                 ["pt", "pth", "ckpt", "onnx", "h5", "keras", "npz", "sft"].contains(name.ending) || name.asksForWeights
+                || Self.neverEmpty.contains(name.name)
                 || name.ending == "bin" && name.name.firstRange(of: "_model") != nil
             self = needsBytes ? .cut("is empty.") : .unknown
             return
@@ -55,11 +60,43 @@ enum FileEnd {
             }
             return ("a pickle", try tail(1) == [UInt8(ascii: ".")])
         case "json":
+            let bytesMax = name.name == "tokenizer.json" ? InspectionLimits.wholeBytesMax : InspectionLimits.headBytes
+            if file.count <= UInt64(bytesMax) {
+                let text = try file.count <= UInt64(head.count) ? head : file.read(Int(file.count), at: 0)
+                if endsInsideJSON(text) { return ("JSON", false) }
+            }
             guard head.lazy.filter({ $0 > 0x20 }).starts(with: "{\"".utf8) else { return nil }
             return try tail(256).last { $0 > 0x20 }.map { ("a JSON object", $0 == UInt8(ascii: "}")) }
         case "onnx": return fits("an ONNX model", try length(ofGraph: file, head))
         default: return nil
         }
+    }
+
+    /// Whether the text ends before its first object or array is closed. Text that is no JSON, as Python reads it,
+    /// does not.
+    private static func endsInsideJSON(_ text: [UInt8]) -> Bool {
+        let ofWords = Array("+-.,:eE true false null NaN Infinity".utf8)
+        var (depth, isInString, isEscaped) = (0, false, false)
+        for byte in text {
+            if isInString {
+                guard byte >= 0x20 else { return false }
+                isInString = isEscaped || byte != UInt8(ascii: "\"")
+                isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
+                continue
+            }
+            switch byte {
+            case 0x20, 0x09, 0x0A, 0x0D: break
+            case UInt8(ascii: "{"), UInt8(ascii: "["): depth += 1
+            case _ where depth == 0: return false
+            case UInt8(ascii: "}"), UInt8(ascii: "]"):
+                depth -= 1
+                if depth == 0 { return false }
+            case UInt8(ascii: "\""): isInString = true
+            case 0x30...0x39: break
+            default: if !ofWords.contains(byte) { return false }
+            }
+        }
+        return depth > 0
     }
 
     /// An archive ends with the record that leads to its list of members (PKWARE, APPNOTE.TXT, 4.3.16). Readers pass over

@@ -13,7 +13,30 @@ struct ShardIndex {
     static func isNamed(_ file: FileName) -> Bool { file.ending == "json" && file.name.contains(".index.") }
 
     /// Whether a loader of weights reads an index of this name.
-    static func isOfWeights(_ file: FileName) -> Bool { FileName(single(of: file)).isOfWeights }
+    static func isOfWeights(_ file: FileName) -> Bool { FileName(single(of: file)).isOfTensors }
+
+    /// The first indexes without which transformers and diffusers find no weights beside a `config.json`. They write
+    /// the index last, so a save that was killed lacks it.
+    static func lacking(in files: VersionFiles) -> [String] {
+        let stems: Set<Substring> = ["model", "pytorch_model", "diffusion_pytorch_model", "tf_model", "flax_model"]
+        var wanted: [Substring: String] = [:]
+        var served: Set<Substring> = []
+        for path in files.paths {
+            let file = FileName(path)
+            if isNamed(file) { served.insert(file.folder) }
+            guard ["safetensors", "bin", "h5", "msgpack"].contains(file.ending) else { continue }
+            let stem = file.name.prefix { $0 != "." && $0 != "-" }
+            guard stems.contains(stem) else { continue }
+            let pieces = file.name.split(separator: "-")
+            if pieces.count == 1 {
+                served.insert(file.folder)
+            } else if pieces.count == 4, pieces[1].first == "0", pieces[2] == "of", !pieces[3].hasPrefix("00001.") {
+                wanted[file.folder] = "\(file.folder)\(stem).\(file.ending).index.json"
+            }
+        }
+        let lacking = wanted.filter { !served.contains($0.key) && files.has("\($0.key)config.json") }
+        return Array(lacking.values.sorted().prefix(InspectionLimits.findingsMax))
+    }
 
     /// Nil if the file is no such document.
     init?(_ file: FileBytes, named name: FileName, among files: VersionFiles) throws(HoldfastError) {

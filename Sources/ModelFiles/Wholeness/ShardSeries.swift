@@ -20,7 +20,7 @@ struct ShardSeries: Hashable {
             // Without zeros in front, `step-500-of-1000.pt` more likely counts something else.
             guard number.count >= 3, number.first == "0", let place = Int(number), let count = Int(total),
                 count <= ModelLimits.seriesFilesMax, place <= count,
-                name.isOfWeights || ["parquet", "arrow"].contains(name.ending) || total.endIndex == path.endIndex
+                name.isOfTensors || ["parquet", "arrow"].contains(name.ending) || total.endIndex == path.endIndex
             else { continue }
             let series = ShardSeries(
                 head: front.dropLast(number.count), ending: total.endIndex == path.endIndex ? "" : name.ending,

@@ -12,8 +12,8 @@ enum StandIn {
         // aria2 writes into the real file, and removes this one at the end.
         case "aria2",
             "incomplete" where !files.has(real), "crdownload" where !files.has(real),
-            "filepart" where !files.has(real), "part" where !files.has(real) && FileName(real).isOfWeights,
-            "partial" where !files.has(real) && FileName(real).isOfWeights:
+            "filepart" where !files.has(real), "part" where !files.has(real) && FileName(real).isOfTensors,
+            "partial" where !files.has(real) && FileName(real).isOfTensors:
             return "belongs to an unfinished download. Finish that download."
         default: return nil
         }

@@ -14,11 +14,24 @@ package struct FileName {
         ending = dot.map { Substring(path.utf8[$0...].dropFirst()).lowercased() } ?? ""
     }
 
-    /// Whether files of this ending usually hold weights. `Trainer` gives such an ending to its settings too.
-    package var isOfWeights: Bool { Self.weightEndings.contains(ending) && name != "training_args.bin" }
+    /// Whether files of this ending usually hold tensors.
+    var isOfTensors: Bool { Self.weightEndings.contains(ending) }
+
+    /// Whether the file usually holds weights. Trainers give the same endings to their own state: `rng_state_0.pth`.
+    package var isOfWeights: Bool {
+        guard isOfTensors else { return false }
+        var stem = name.prefix { $0 != "." && !$0.isNumber }
+        if stem.last == "_" || stem.last == "-" { stem = stem.dropLast() }
+        return !Self.trainerStems.contains(stem)
+    }
 
     /// Whether the file describes a model, so that a loader looks for weights beside it.
     package var asksForWeights: Bool { ["config.json", "adapter_config.json", "model_index.json"].contains(name) }
+
+    /// What transformers and accelerate save beside the weights of a checkpoint.
+    private static let trainerStems: Set<Substring> = [
+        "optimizer", "scheduler", "scaler", "sampler", "rng_state", "random_states", "dl_state_dict", "training_args",
+    ]
 
     private static let weightEndings: Set<String> = [
         "safetensors", "safetensor", "sft", "gguf", "bin", "pt", "pth", "ckpt", "h5", "msgpack", "onnx", "npz", "keras",

@@ -9,6 +9,9 @@ package struct Wholeness: Sendable {
     /// The detail of the refusal. It names the first file that is missing or wrong.
     package static let detail = "incomplete"
 
+    /// The finding against a version that has lost its weights. The next version without weights inherits it.
+    package static let lostWeights = "This version has no weights, although an earlier one had."
+
     /// Files that are wrong in themselves.
     private var ofFiles: [PushWarning] = []
     /// Files that do not fit together.
@@ -65,6 +68,11 @@ package struct Wholeness: Sendable {
     package mutating func note(unusedIncludes patterns: [String]) {
         guard let first = patterns.first else { return }
         note("No file matches --include '\(first)'. Correct or remove the pattern.", paths: patterns)
+    }
+
+    /// Notes that the version has no weights, and follows one that had.
+    package mutating func noteLostWeights(beside configuration: String) {
+        ofVersion.insert(PushWarning(.incomplete, Self.lostWeights, paths: [configuration]), at: 0)
     }
 
     /// Notes files that do not fit together.

@@ -50,6 +50,7 @@ package final class WholenessCheck {
         for missing in CheckpointShards.gaps(in: files, except: checkpoints) {
             verdict.note(missing: missing, Self.ofCheckpoint)
         }
+        verdict.note(missing: ShardIndex.lacking(in: files), "beside numbered shards, so loaders do not find these.")
         return verdict
     }
 

@@ -127,7 +127,8 @@ class Store:
 
     def pull(self, reference: Reference, directory: Path, *, files: Sequence[str] = (), force: bool = False,
              stale: bool = False, progress: bool | None = None) -> Model:
-        """Updates a directory to a version, or only these `files`. With `force`, it also replaces edited files."""
+        """Updates a directory to a version, or only these `files`. With `force`, it also replaces edited files,
+        and files for an incomplete version."""
         path, version = absolute(directory), self.resolve(reference, stale=stale)
         options = option("file", *_listed(files)) + ["--force"] * force + ["--stale"] * stale
         with Bar(f"pull {version.reference}", progress) as bar:

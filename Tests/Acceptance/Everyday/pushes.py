@@ -273,7 +273,7 @@ def test_an_import_believes_what_the_cache_knows(world):
     world("model", "import", "org/m", "--revision", "cc", status=3, says="aaaa, bbbb")
     cache(world, "org/m", "cccc", config, listed=config)
     (model / "blobs" / "1.incomplete").touch()
-    same(warned(world.json("model", "import", "org/m")), {"unfinished-download": []}, "the warnings are")
+    same(warned(world.json("model", "import", "org/m", "--as", "new")), {"unfinished-download": []}, "the warnings are")
     cache(world, "org/part", "aaaa", config, listed=MODEL)
     world("model", "import", "org/part", status=64, says="'model.safetensors' is missing")
     cache(world, "org/part", "bbbb", MODEL, listed=MODEL | {"pytorch_model.bin": b"another format"})

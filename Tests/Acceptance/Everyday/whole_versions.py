@@ -120,9 +120,16 @@ def test_ordinary_models_are_whole(world):
 def test_a_version_without_weights_replaces_none_that_has_them(world):
     store = Local(world)
     store.publish("m@1", content={"config.json": b"{}", "model.safetensors": WEIGHTS})
-    store("model", "push", "m", write_files(store.path("m"), {"config.json": b"{}"}), "--keep", 1, "--now",
-          status="failure", says="m@2 has no weights")
+    state, pulled = write_files(store.path("m"), {"config.json": b"{}", "optimizer.pt": b"1"}), store.path("pulled")
+    store("model", "pull", "m", pulled)
+    store("model", "push", "m", state, status=64, says="has no weights")
+    store("model", "push", "m", state, "--keep", 1, "--now", "--allow-incomplete", status="failure",
+          says="m@2 has no weights")
     same(sorted(store.versions()), ["m@1", "m@2"], "the versions are")
+    store("model", "push", "m", write_files(store.path("m"), {"config.json": b"[]"}), status=64, says="has no weights")
+    store("model", "pull", "m", pulled, status="failure", says="m@2 is incomplete")
+    expect((pulled / "model.safetensors").exists(), "the pull has removed the weights")
+    store("model", "pull", "m", pulled, "--force", says="removed model.safetensors")
 
 
 def test_a_refused_push_publishes_nothing_and_deletes_nothing(world):

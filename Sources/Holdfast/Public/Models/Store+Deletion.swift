@@ -156,8 +156,8 @@ extension Store {
         else { return }
         throw HoldfastError(
             .preconditionFailed,
-            "\(newest.reference) has no weights, so no older version was deleted. Push the whole model, or type: "
-                + "holdfast model delete \(old.reference)")
+            "\(newest.reference) has no weights, so no older version was deleted. Push the whole model, or take "
+                + "this version back with: holdfast model delete \(newest.reference)")
     }
 
     /// The versions that `deleteVersions` takes, unless followers use them.

@@ -139,7 +139,9 @@ extension Store {
                 .preconditionFailed,
                 "This upload became \(result.model.reference), which was deleted since. Push again without --upload.")
         }
-        (result.wireBytes, result.warnings) = (plane.wire.bytes, wholeness.findings + result.warnings + baseWarnings)
+        // Only the leader compares the files with the latest version.
+        let findings = wholeness.findings.isEmpty ? result.model.warningsIfIncomplete : wholeness.findings
+        (result.wireBytes, result.warnings) = (plane.wire.bytes, findings + result.warnings + baseWarnings)
         if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
         result.warnings += await warningsIfNotNewest(result, in: notes.labels[Part.label])
         return result
