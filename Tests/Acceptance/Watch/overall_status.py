@@ -119,7 +119,7 @@ def test_the_status_tells_of_tokens_followers_backups_and_both_sites(world):
     primary.adopt(world.folder())
     primary.back_up()
     primary("backup", "verify")
-    for site, role, backups in ((primary, "primary", "lost if the disk fails; in 'main'; proven"),
+    for site, role, backups in ((primary, "primary", "same disk; in 'main'; proven"),
                                 (standby, "standby", "ask the primary")):
         wanted = {"followers": "1 of 1 current", "backups": backups, "site": f"in step | this is the {role}"}
         wait(site, f"the {role} told of all",

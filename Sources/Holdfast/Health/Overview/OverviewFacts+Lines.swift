@@ -166,7 +166,7 @@ extension OverviewFacts {
         let lack = unsaved > 0 ? "without \(Wording.count(unsaved, "version"))" : nil
         let details: [String?] = [
             isStopped ? "stopped" : nil, worst.isWithoutModels == true ? "without models" : lack,
-            worst.sharesDisk == true ? "lost if the disk fails" : nil, place,
+            worst.sharesDisk == true ? "same disk" : nil, place,
             worst.provenMilliseconds.map { $0 >= newest ? "proven" : "proven: \(age($0)) old" } ?? "not proven",
             worst.restoredMilliseconds.map { "drilled: \(age($0)) old" },
         ]
