@@ -111,7 +111,8 @@ def install(name: str, place: pathlib.Path) -> None:
         call(place / "bin/pip", "install", "--quiet", "--only-binary", ":all:", *SETS[name])
         return
     call(base_python(), "-m", "venv", "--clear", "--without-pip", place)
-    if name in ("torch", "checkpoints", "example-steps", "example-train"):
+    has_torch = name in ("torch", "checkpoints", "example-steps", "example-train")
+    if has_torch:
         # PyPI's own build of PyTorch would bring gigabytes of CUDA.
         try:
             from_pypi(place, TORCH)
@@ -119,7 +120,9 @@ def install(name: str, place: pathlib.Path) -> None:
             print(f"pip's sources lack {TORCH}, so PyTorch comes from conda-forge.", file=sys.stderr, flush=True)
             from_conda_forge(place, "python=3.11", "pytorch-cpu>=2.6")
     # Where PYTHONDONTWRITEBYTECODE is set, a client would compile its modules at every start, which triples its time.
-    from_pypi(place, "--compile-bytecode", *SETS[name])
+    # Compiling all of PyTorch takes longer than it saves, and the examples have a cache of their own.
+    compiles = not has_torch and not name.startswith("example-")
+    from_pypi(place, *["--compile-bytecode"] * compiles, *SETS[name])
 
 
 @functools.cache
