@@ -29,7 +29,7 @@ class Mixture:
         self.shared_token = self.primary.token
         # The state of each backup that a step made, by its ID.
         self.backups = {}
-        # The ID of a backup, a later time, and the state at that time.
+        # The ID of a cluster, a time, and the state at that time.
         self.moments = []
         # The clusters that were told to write to the repository.
         self.writers = set()
@@ -58,11 +58,11 @@ class Mixture:
         backup = self.primary.back_up()
         self.backups[backup["id"]] = self.primary.state
         self.writers.add(backup["clusterID"])
+        return backup
 
     def switch_over(self):
         """Writes and a push go on meanwhile, and every moment of it can be restored."""
-        self.back_up()
-        base, old = list(self.backups)[-1], self.primary
+        cluster, old = self.back_up()["clusterID"], self.primary
         own_token, old.token = old.token, self.shared_token
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             pushed = pool.submit(old.publish, f"m@v{next(self.numbers)}", files=8)
@@ -70,7 +70,7 @@ class Mixture:
             self.write()
             pushed.result(), switched.result()
         old.token = own_token
-        self.moments.append((base, now(), old.state))
+        self.moments.append((cluster, now(), old.state))
         self.lead(self.standby)
 
     def promote(self):
@@ -141,7 +141,10 @@ class Mixture:
     def restore_moments(self):
         self.primary.archived(self.place)
         while self.moments:
-            base, time, state = self.moments.pop()
+            cluster, time, state = self.moments.pop()
+            # The new primary may have made its first backup before that time. The earlier backups lead only up to it.
+            _, base = max((each["timeMilliseconds"], each["id"]) for each in self.world.catalog(self.place)["backups"]
+                          if each["clusterID"] == cluster and each["timeMilliseconds"] <= time)
             directory = self.world.path("restored")
             self.world("backup", "restore", base, "--at", moment(time), "--allow-missing", "--data", directory,
                        *self.place.options)
