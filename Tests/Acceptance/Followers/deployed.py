@@ -346,6 +346,8 @@ def test_a_rollback_to_a_version_that_never_served_here_is_checked(world, case):
             each["isBehind"] for each in site.json("model", "serving")["followers"]] == [False])
         site("model", "rollout", "start", MODEL, "prod", "3", "--soak", "1h", "--no-wait")
         follower.serves("3")
+        site("model", "rollback", MODEL, "prod", says="Undid the rollout")
+        follower.serves("2")
     elif case != "to a newer version":
         follower.process.send_signal(signal.SIGSTOP)
     site("model", "rollback", MODEL, "prod")
