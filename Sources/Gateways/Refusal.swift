@@ -26,10 +26,7 @@ struct Refusal: Error {
         switch error {
         case let refusal as Refusal: self = refusal
         case let error as HoldfastError:
-            // No client of a gateway has this option.
-            let text: String = error.message.replacing(
-                "push with --allow-credentials", with: "use 'holdfast model push' with --allow-credentials")
-            self.init(Self.status(of: error.code), text)
+            self.init(Self.status(of: error.code), error.message)
             isLoss = error.details["nowhere"] != nil
         case is WebBody.TooLarge: self.init(.payloadTooLarge, "The body of the request is too large for this route.")
         case is CancellationError: self.init(.serviceUnavailable, "The request was cancelled. Try again.")
