@@ -257,7 +257,7 @@ package struct Catalog: Sendable {
     }
 
     /// The first revision of each gap after these backups. What lies before a timeline's oldest piece is no gap, because
-    /// the retention removes it. Nor does a gap count that a backup has ended before `since`, the oldest kept moment.
+    /// the retention removes it. A gap does not count if a backup ended it before `since`, the oldest kept moment.
     package func gaps(after backups: [BackupManifest], since: UInt64) -> [UInt64] {
         Dictionary(grouping: backups, by: \.timeline).flatMap { timeline, own in
             let (name, revisions) = (timeline.name, own.map(\.revision).sorted())

@@ -113,7 +113,7 @@ struct Caller: Sendable {
         return open
     }
 
-    /// This caller, and the same without its credentials if that may read anything. A list shows what either one sees.
+    /// This caller, and an anonymous one if any models are open to those. A list shows what either one sees.
     var views: [Caller] { [self] + (guest.map { [Caller(store: $0.store, opened: $0.opened)] } ?? []) }
 
     /// The store that lists models. An answer may show only those that the caller `sees`.

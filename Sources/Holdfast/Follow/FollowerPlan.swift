@@ -28,7 +28,7 @@ struct FollowerPlan {
         var alias: String
         /// The identity on this machine. Its place also spreads the retries of a fleet.
         var identity = FollowerPosition.Identity(id: "", place: 0)
-        /// What the identity was if the directory has saved none.
+        /// The identity of a directory that has not saved one.
         var unsavedIdentity = FollowerPosition.Identity(id: "", place: 0)
         var hasCommand = false
         var hasCheck = false

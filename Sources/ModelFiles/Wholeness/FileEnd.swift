@@ -72,8 +72,8 @@ enum FileEnd {
         }
     }
 
-    /// Whether the text ends before its first object or array is closed. Text that is no JSON, as Python reads it,
-    /// does not.
+    /// Whether the text ends before its first object or array is closed. It is false for text that Python would not
+    /// read as the beginning of JSON.
     private static func endsInsideJSON(_ text: [UInt8]) -> Bool {
         let ofWords = Array("+-.,:eE true false null NaN Infinity".utf8)
         var (depth, isInString, isEscaped) = (0, false, false)
