@@ -1,4 +1,5 @@
 import Foundation
+import ReplicaCore
 import TestSupport
 import Testing
 
@@ -38,7 +39,7 @@ extension ClusterTests {
                 cluster in
                 let client = try await cluster.client()
                 try await eventually("the feature version has risen") {
-                    try await cluster.statuses().allSatisfy { $0.featureVersion >= 4 }
+                    try await client.status().featureVersion == FeatureVersion.known
                 }
                 _ = try await client.setBucket(server.location)
                 let files = try cluster.scratch.model("large", seed: 1, tensors: 6, bytes: 2_200_000)
@@ -64,9 +65,9 @@ extension ClusterTests.SiteTests {
     @Test func `a client of the standby leaves the primary's bucket alone, also after a write`() async throws {
         let server = try BucketServer()
         defer { server.stop() }
-        try await withSites { primary, _, here, there in
+        try await withSites { _, _, here, there in
             try await eventually("the feature version has risen") {
-                try await primary.statuses().allSatisfy { $0.featureVersion >= 5 }
+                try await here.status().featureVersion == FeatureVersion.known
             }
             _ = try await here.setBucket(server.location)
             try await there.put("sent on", "to the primary")
