@@ -96,15 +96,16 @@ package struct BackupDraft: Sendable {
         let orphans = try ModelReader.kept(at: state, rows: rows).map(\.record).filter {
             !named.contains($0.uploadNumber)
         }
-        var aliases: [String: AliasTable] = [:]
+        var aliases: [String: RefTable] = [:]
         for name in Set(all.map(\.name)) {
-            aliases[name] = try ModelReader.aliases(of: name, at: state.revision, rows: rows)
+            aliases[name] = try ModelReader.refs(of: name, at: state.revision, rows: rows)
         }
         let kept = all.filter { $0.record.state != .freed }.map { ($0.name, $0.version, $0.record) }
         let revisions = Dictionary(all.map { ($0.record.upload, $0.publishedRevision) }, uniquingKeysWith: max)
         return (kept + orphans.map { ("", "", $0) }).map { name, version, record in
             var described = BackupContents.Version(
-                name: name, version: version, aliases: aliases[name]?.naming(version) ?? [], notes: record.notes,
+                name: name, version: version, aliases: aliases[name]?.naming(version).map(\.name) ?? [],
+                notes: record.notes,
                 deleted: record.isDeleted || name.isEmpty, root: record.root, upload: record.uploadNumber,
                 bytes: record.bytes, files: record.files, chunks: record.chunks)
             described.published = name.isEmpty ? nil : revisions[record.upload]

@@ -110,7 +110,7 @@ extension BackupContents {
             fetched.versions.removeAll { $0.name != home || $0.fetched == nil || $0.fetched?.sameAs != nil }
             return fetched.version(ModelReference(name: home, version: reference.version))
         }
-        guard let word = reference.version, word != AliasTable.latest else {
+        guard let word = reference.version, word != RefTable.latest else {
             let main = own.filter { $0.notes.labels[Resolver.refLabel] == nil || $0.fetched != nil }
             let partial = versions.filter { $0.name == reference.name && $0.fetched?.isPartial == true }
             func latest(among some: [Version]) -> Version? {

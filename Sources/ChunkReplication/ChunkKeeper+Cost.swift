@@ -15,7 +15,7 @@ extension ChunkKeeper {
         let records = try await readers.run { () throws(HoldfastError) in
             try self.rows { rows in
                 let point = ReadPoint(try AppliedState(loading: rows))
-                return try Set(versions).subtracting([AliasTable.latest]).compactMap {
+                return try Set(versions).subtracting([RefTable.latest]).compactMap {
                     try ModelReader.resolve(name: name, version: $0, at: point, rows: rows)?.record
                 }
             }

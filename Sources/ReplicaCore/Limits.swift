@@ -84,6 +84,8 @@ package enum Limits {
     /// Aliases of one model, and the moves of each that rollbacks can undo. Together they are a row of at most 75 kB.
     package static let aliasesMax = 64
     package static let rollbacksMax = 16
+    /// Tags of one model. They add at most 132 kB to that row, and the refs of deleted versions as much again.
+    package static let tagsMax = 1_000
     /// The message and the labels of a version: less than 5 kB together, and less than 16 kB as JSON.
     package static let messageBytesMax = 1_024
     package static let labelsMax = 16

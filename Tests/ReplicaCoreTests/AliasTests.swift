@@ -152,7 +152,7 @@ extension TestSite {
         try pair.giveUpFeed()
         #expect(try pair.seedOnce())
         var span = try #require(try pair.seedSteps().flatMap(\.spans).first { !$0.rows.isEmpty })
-        try #require(span.rows[0].key.starts(with: RowKey.versions(of: AliasTable.key(of: "m"), in: .system)))
+        try #require(span.rows[0].key.starts(with: RowKey.versions(of: RefTable.key(of: "m"), in: .system)))
         span.rows[0].value.append(0)
         #expect(throws: DecodeError.self) { try span.publishes() }
     }

@@ -50,7 +50,7 @@ struct ModelLogReader: Sendable {
         let reader = watch.take() ?? WatchReader(router: store.router, request: request, timeout: store.timeout)
         do throws(HoldfastError) {
             // A retirement moves `latest`, and is not in the history.
-            let newest = try await Self.watching(briefly: question.resolving == AliasTable.latest) {
+            let newest = try await Self.watching(briefly: question.resolving == RefTable.latest) {
                 () async throws -> Revision? in
                 while let changes = try await reader.nextPage() {
                     if let newest = changes.last?.keyValue.revision, newest > revision { return newest }

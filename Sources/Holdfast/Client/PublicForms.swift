@@ -157,6 +157,7 @@ extension ModelVersion {
             deletedRevision = version.modRevision
         }
         if version.record.isRetired { retiredRevision = version.modRevision }
+        recordedOrigin = version.record.origin
         message = version.record.notes.message
         labels = version.record.notes.labels
         newBytes = version.record.notes.newBytes

@@ -14,7 +14,8 @@ struct RoutedUploads: UploadPlane {
     private let notes: VersionNotes
     /// As `Publication.ifLatest`.
     private let ifLatest: String?
-    private let isCopy, isRetired, needsListing, isRepair: Bool
+    private let placement: Placement
+    private let isRepair: Bool
     /// All requests of a push belong to this history. The push ends if the client has to go on with another one.
     private let history: ClientHistory
     /// Set if the upload becomes this part, and no version.
@@ -33,11 +34,10 @@ struct RoutedUploads: UploadPlane {
 
     /// The uploads of the cluster that the store uses now.
     init(
-        store: Store, notes: VersionNotes = VersionNotes(), ifLatest: ModelAlias.Condition? = nil, isCopy: Bool = false,
-        isRetired: Bool = false, needsListing: Bool = false, isRepair: Bool = false
+        store: Store, notes: VersionNotes = VersionNotes(), ifLatest: ModelAlias.Condition? = nil,
+        placement: Placement = Placement(), isRepair: Bool = false
     ) {
-        self.isRepair = isRepair
-        (self.notes, self.isCopy, self.isRetired, self.needsListing) = (notes, isCopy, isRetired, needsListing)
+        (self.notes, self.placement, self.isRepair) = (notes, placement, isRepair)
         self.ifLatest = ifLatest.map { if case .names(let version) = $0 { version } else { "" } }
         self.store = store
         history = store.router.history
@@ -255,9 +255,9 @@ struct RoutedUploads: UploadPlane {
             upload: upload, name: name, version: version, root: root, bytes: totals.bytes, files: UInt64(totals.files),
             chunks: UInt64(totals.chunks),
             notes: VersionNotes(message: notes.message, labels: notes.labels, newBytes: totals.newBytes),
-            ifLatest: ifLatest, isCopy: isCopy ? true : nil, isRetired: isRetired ? true : nil,
-            needsListing: needsListing ? true : nil, allowIncomplete: allowIncomplete, ends: ends, part: part)
-        let kind = ifLatest == nil ? ModelRequests.publish : ModelRequests.publishIf
+            ifLatest: ifLatest, placement: placement, allowIncomplete: allowIncomplete, ends: ends, part: part)
+        let plain = ifLatest == nil ? ModelRequests.publish : ModelRequests.publishIf
+        let kind = placement.needsRefs ? ModelRequests.publishTo : plain
         // The voters look for the file of every chunk before the leader can answer.
         let extra = ChunkLimits.receiptWait(chunks: request.chunks) - ChunkLimits.askWait
         do throws(HoldfastError) {
@@ -276,7 +276,7 @@ struct RoutedUploads: UploadPlane {
         } catch let failure {
             do throws(HoldfastError) {
                 // The same push would be refused again, so nothing can be resumed.
-                let isOvertaken = (ifLatest != nil || needsListing) && failure.code == .preconditionFailed
+                let isOvertaken = ifLatest != nil && failure.code == .preconditionFailed
                 // The quota would go on counting a part that it has refused.
                 let isTooLarge = part != nil && failure.code == .resourceExhausted && failure.details.isEmpty
                 let isUnfit = failure.details[Store.policyDetail] != nil || failure.details[Wholeness.detail] != nil

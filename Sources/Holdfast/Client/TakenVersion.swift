@@ -30,7 +30,7 @@ extension Store {
         try NameRules.check(name)
         try NameRules.check(version: version)
         let isAlias = HoldfastError(Refusal.isAlias(name, version))
-        guard version != AliasTable.latest else { throw isAlias }
+        guard version != RefTable.latest else { throw isAlias }
         let question = ModelLogQuestion(name: name, isNewestFirst: false, resolving: version)
         let found: ModelVersion?
         do throws(HoldfastError) {

@@ -40,7 +40,7 @@ struct AliasTracker {
                 // A retirement moves `latest`, and is in no history. A standby may get no more moves.
                 // A rollout may have been lost in a recovery, before anybody writes that down.
                 let isBrief =
-                    goal.mayBeStale || goal.named == nil || tracker.model != model || alias == AliasTable.latest
+                    goal.mayBeStale || goal.named == nil || tracker.model != model || alias == RefTable.latest
                     || goal.rollout != nil
                 rollback = try await ModelLogReader.watching(briefly: isBrief) { [tracker, goal] in
                     try await goal.rollout == nil ? tracker.watch(store, from: goal) : tracker.awaitWave(store, goal)
@@ -183,7 +183,7 @@ struct AliasTracker {
                 // A move of `ALIAS-next` may begin a rollout.
                 case alias, nextAlias: needsRead = true
                 // After a failover, a known name may be published again with other content.
-                case nil where alias == AliasTable.latest || alias == entry.version || version != nil: needsRead = true
+                case nil where alias == RefTable.latest || alias == entry.version || version != nil: needsRead = true
                 default: continue
                 }
                 moved.revision = entry.revision

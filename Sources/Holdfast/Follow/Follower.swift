@@ -59,7 +59,7 @@ public final class Follower: Sendable {
 
     /// A follower that does nothing before `run`. A reference without an alias means `latest`.
     public init(of reference: ModelReference, in directory: String, from store: Store, options: Options = Options()) {
-        self.reference = ModelReference(name: reference.name, version: reference.version ?? AliasTable.latest)
+        self.reference = ModelReference(name: reference.name, version: reference.version ?? RefTable.latest)
         path = directory
         self.store = store
         self.options = options
@@ -71,7 +71,7 @@ public final class Follower: Sendable {
     /// - Throws: if the name is not valid, if the directory is not this follower's own or has a follower already, or
     ///   if the node of the store is stopped. All other failures are events.
     public func run(_ report: @escaping @Sendable (FollowerEvent) -> Void) async throws(HoldfastError) {
-        let alias = reference.version ?? AliasTable.latest
+        let alias = reference.version ?? RefTable.latest
         try NameRules.check(version: alias)
         guard options.checkInterval > .zero, options.checkTimeout > .zero else {
             throw HoldfastError(.invalidArgument, "The interval and the timeout of a check must be above 0.")

@@ -40,10 +40,16 @@ enum ModelLogRequests {
                 rows: view.rows)
             if view.isShared, found.more { return nil }
             page.next = found.more ? found.entries.last?.place : nil
-            for entry in found.entries {
-                var event = ModelEvent(entry, of: asked.name)
+            // In one revision, a version comes before the moves that it causes.
+            let entries = found.entries.sorted {
+                let (left, right) = asked.isNewestFirst ? ($1, $0) : ($0, $1)
+                return (left.revision, left.alias == nil ? 0 : 1) < (right.revision, right.alias == nil ? 0 : 1)
+            }
+            for entry in entries {
+                let change = try ModelChange.read(of: asked.name, in: entry.revision, rows: view.rows)
+                var event = ModelEvent(entry, of: asked.name, by: change)
                 if let version = entry.version { event.model = try view.model(asked.name, version) }
-                page.events.append(event)
+                if event.model?.isPartial != true { page.events.append(event) }
             }
         }
         if let version = asked.resolving { page.resolved = try view.model(asked.name, version) }
@@ -85,15 +91,34 @@ extension ReadView {
     }
 
     /// These versions as callers see them.
-    func withAliases(_ versions: [StoredVersion], at revision: Revision) throws(RowError) -> [ModelVersion] {
-        var tables: [String: AliasTable] = [:]
+    ///
+    /// - Parameter findsLatest: fills in `isLatest`. For a model of an earlier release, that may read all its versions.
+    func withAliases(_ versions: [StoredVersion], at revision: Revision, findsLatest: Bool = false) throws(RowError)
+        -> [ModelVersion]
+    {
+        var (tables, point) = ([String: (table: RefTable, latest: String?)](), point)
+        point.revision = revision
         return try versions.map { found throws(RowError) in
-            if tables[found.name] == nil {
-                tables[found.name] = try ModelReader.aliases(of: found.name, at: revision, rows: rows)
-            }
             var version = ModelVersion(found)
-            version.aliases = tables[found.name]?.naming(found.version) ?? []
-            if tables[found.name]?.aliases.contains(where: { $0.earlier.last == found.version }) == true {
+            guard !version.isPartial else { return version }
+            if tables[found.name] == nil {
+                tables[found.name] = (
+                    try ModelReader.refs(of: found.name, at: revision, rows: rows),
+                    findsLatest ? try ModelReader.latest(of: found.name, at: point, rows: rows)?.version : nil
+                )
+            }
+            let (table, latest) = tables[found.name] ?? (RefTable(), nil)
+            let refs = table.naming(found.version)
+            version.aliases = refs.filter { !$0.isTag }.map(\.name)
+            var tags = refs.filter(\.isTag).map(\.name)
+            if table.since == nil, !version.isDeleted, let tag = found.oldTag { tags = [tag] }
+            var served = table.refs.filter { $0.isByHub && $0.served == found.version }.map(\.name)
+            if table.latest.served == found.version, table.latest.version != found.version {
+                served.append(RefTable.latest)
+            }
+            (version.tagNames, version.servedAs) = (tags.isEmpty ? nil : tags, served.isEmpty ? nil : served)
+            if latest == found.version { version.hasLatest = true }
+            if !served.isEmpty || table.refs.contains(where: { $0.earlier.last == found.version }) {
                 version.isRollbackTarget = true
             }
             return version

@@ -28,6 +28,11 @@ enum ModelRequests {
     static let publishIf = Request(
         "model.publishIf", PublishRequest.self, answers: ModelVersion.self, for: .somewhere(.push),
         on: { .all([.model(.push, $0.name), .model(.pull, $0.name)]) }, at: .leader, isWrite: true, isOfPrimary: true)
+    /// The same if `Placement.needsRefs`, for the same reason.
+    static let publishTo = Request(
+        "model.publishTo", PublishRequest.self, answers: ModelVersion.self, for: .somewhere(.push),
+        on: { .all([.model(.push, $0.name)] + ($0.ifLatest == nil ? [] : [.model(.pull, $0.name)])) }, at: .leader,
+        isWrite: true, isOfPrimary: true)
 
     /// More items than this are written as JSON on a thread of their own: 100 take about 2 ms.
     private static let sharedItemsMax = 100
@@ -62,6 +67,9 @@ enum ModelRequests {
             .task(publishIf) { (asked, call) async throws(HoldfastError) in
                 try await make(asked, if: asked.ifLatest, call)
             },
+            .task(publishTo) { (asked, call) async throws(HoldfastError) in
+                try await make(asked, if: asked.ifLatest, call)
+            },
             .frame(.chunkMessage, "chunk.message", for: .clients) { (payload, call) async throws(HoldfastError) in
                 try await answer(payload, call)
             },
@@ -77,6 +85,7 @@ enum ModelRequests {
         _ asked: PublishRequest, if latest: String?, _ call: Call
     ) async throws(HoldfastError) -> ModelVersion {
         let totals = try asked.totals
+        if let refusal = asked.placement?.refusal { throw HoldfastError(refusal) }
         let model = try await call.gate.publish(asked, deadline: call.deadline) {
             (number) async throws(HoldfastError) in
             // The chunks of ended parts may be swept, and then no receipts would ever come.
@@ -90,6 +99,11 @@ enum ModelRequests {
                 asked.upload, number: number, name: asked.name, version: asked.version, root: asked.root,
                 totals: totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline
             ) { (publication) async throws(HoldfastError) in
+                if call.parts.state.now.replicated.hasRefs {
+                    publication.placement = asked.placement
+                } else if asked.placement?.needsRefs == true {
+                    throw HoldfastError(ReplicaCore.Refusal.refsWait)
+                }
                 publication.ifLatest = latest
                 (publication.isCopy, publication.needsListing) = (asked.isCopy == true, asked.needsListing == true)
                 // A commit always makes a version, because only a new one can have the label of its folder.
@@ -111,9 +125,9 @@ enum ModelRequests {
         return try await keeper.readers.run { () throws(HoldfastError) in
             try keeper.rows { rows in
                 let latest = try ModelReader.resolve(name: asked.name, version: nil, rows: rows)
-                guard let latest, latest.fetched == nil, latest.record.root == asked.root,
+                guard let latest, latest.origin.kind != .upstream, latest.record.root == asked.root,
                     let folder = asked.notes?.labels[Part.label]
-                else { return latest?.fetched != nil || asked.notes?.labels[Part.label] != nil }
+                else { return latest?.origin.kind == .upstream || asked.notes?.labels[Part.label] != nil }
                 return try ModelReader.newest(of: asked.name, in: folder, rows: rows)?.version != latest.version
             }
         }
@@ -144,11 +158,11 @@ enum ModelRequests {
             let includesFreed = asked.includesFreed == true
             let shown = found.versions.filter { version in
                 (includesFreed || version.record.state != .freed)
-                    && (version.fetched?.isPartial != true
+                    && (version.origin.kind != .cache
                         || asked.partialPrefix.map(version.version.hasPrefix) == true)
             }
             return ModelList(
-                models: try view.withAliases(shown, at: point.revision),
+                models: try view.withAliases(shown, at: point.revision, findsLatest: true),
                 next: found.next.map { ModelList.Place(revision: point.revision, key: $0) },
                 includesFreed: includesFreed ? true : nil)
         }
@@ -224,11 +238,13 @@ struct PublishRequest: Codable, Sendable {
     var notes: VersionNotes?
     /// For `model.publishIf`: the version that `latest` must name, or empty if there must be none.
     var ifLatest: String?
-    /// For `model.publishIf`: as `Publication.isCopy`.
+    /// As `Publication.isCopy`. Only a client of release 0.3.0 sends it.
     var isCopy: Bool?
-    /// As `PushOptions.isRetired`.
+    /// As `Publication.placement`.
+    var placement: Placement?
+    /// A client of release 0.3.0 sends this for a version that must not move `latest`.
     var isRetired: Bool?
-    /// As `Publication.needsListing`.
+    /// As `Publication.needsListing`. Only a client of release 0.3.0 sends it.
     var needsListing: Bool?
     /// As `PushOptions.allowIncomplete`. Nil for the files of a version that exists somewhere, which are not judged again.
     var allowIncomplete: Bool?

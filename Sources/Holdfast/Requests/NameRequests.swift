@@ -50,18 +50,18 @@ enum NameRequests {
 extension ReadView {
     /// The version of the model that the name means in another spelling. Throws if it can say why there is none.
     func model(atHomeOf asked: ModelQuestion, for call: Call) throws(HoldfastError) -> ModelVersion? {
-        let (home, word) = (try home(of: asked.name, for: call), asked.version ?? AliasTable.latest)
+        let (home, word) = (try home(of: asked.name, for: call), asked.version ?? RefTable.latest)
         guard let name = home.fallback else { return nil }
         func find(_ word: String) throws(HoldfastError) -> ModelVersion? {
             try RequestService.rows { () throws(RowError) in try model(name, word) }
         }
         // A push under one name of a fetched model does not change what its other name means.
         if let found = try find(word), home.wasPushed || found.isFetched { return found }
-        guard !home.wasPushed || word == AliasTable.latest else { return nil }
+        guard !home.wasPushed || word == RefTable.latest else { return nil }
         let all = try RequestService.rows { () throws(RowError) in
             try ModelReader.versions(of: name, at: point, rows: rows).filter { home.wasPushed || $0.fetched != nil }
         }.map { ModelVersion($0) }
-        if word == AliasTable.latest, let latest = all.latest { return try find(latest.version) }
+        if word == RefTable.latest, let latest = all.latest { return try find(latest.version) }
         let wholes = all.filter { !$0.isDeleted && !$0.isPartial }
         let list = "List the versions with: holdfast model list \(name)"
         var commit: String?
@@ -81,7 +81,7 @@ extension ReadView {
                 "There is no model \(asked.name)\(asked.version.map { "@\($0)" } ?? "") yet, because only some of its files were fetched. Fetch the rest with: holdfast model import hf://\(source)"
             )
         }
-        guard word == AliasTable.latest, !wholes.isEmpty else { return nil }
+        guard word == RefTable.latest, !wholes.isEmpty else { return nil }
         throw HoldfastError(
             .notFound, "\(name) has no latest version: its versions are retired, or are not of the branch main. \(list)"
         )

@@ -59,7 +59,7 @@ extension Call {
         }
         let version = publication.version ?? upload.version
         let model = ModelVersion(
-            name: name, version: version ?? AliasTable.latest, root: publication.root.hex, revision: 0,
+            name: name, version: version ?? RefTable.latest, root: publication.root.hex, revision: 0,
             bytes: publication.bytes,
             files: Int(publication.files), chunks: Int(publication.chunks), publishedMilliseconds: 0)
         let found = try await findings(

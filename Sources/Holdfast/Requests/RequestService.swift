@@ -184,6 +184,11 @@ final class RequestService: @unchecked Sendable {
         {
             throw HoldfastError(Refusal.needsUpgrade("An alias for an incomplete version", to: FeatureVersion.sixth))
         }
+        if case .alias(let asked) = envelope.command, asked.needsRefs, replica.raft.role == .leader,
+            !state.now.replicated.hasRefs
+        {
+            throw HoldfastError(Refusal.refsWait)
+        }
         // Only the leader decides: another node's caller goes to the leader.
         if envelope.command.needsRoom, replica.raft.role == .leader,
             let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.members)

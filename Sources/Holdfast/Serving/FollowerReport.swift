@@ -52,7 +52,7 @@ struct FollowerReport: Codable, Sendable, Equatable {
     /// The alias whose version the followers of `alias` prepare; nil if there can be none.
     static func nextAlias(of alias: String) -> String? {
         let next = alias + "-next"
-        let moves = alias != AliasTable.latest && ModelName.wholeNumber(alias) == nil
+        let moves = alias != RefTable.latest && ModelName.wholeNumber(alias) == nil
         return moves && Names.isWord(next) ? next : nil
     }
 

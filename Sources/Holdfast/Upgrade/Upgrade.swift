@@ -196,7 +196,7 @@ struct Upgrade {
                     "\(label) was retired, and 'key compact' has freed its bytes. It is not listed any more.")
                 continue
             }
-            if model.version == AliasTable.latest {
+            if model.version == RefTable.latest {
                 warnings.append("\(label) names the version that is called so, and not the highest one.")
             }
             do {

@@ -1,8 +1,10 @@
+package import ReplicaCore
+
 /// A model's name and, unless the newest is meant, its version: `org/name@3`.
 public struct ModelReference: Sendable, Hashable, CustomStringConvertible {
     /// `[A-Za-z0-9][A-Za-z0-9._-]*`, optionally with one `org/` before it, at most 96 bytes.
     public var name: String
-    /// A version or an alias. Nil is the same as `latest`: the highest version that is not deleted.
+    /// A version, an alias or a tag. Nil is the same as `latest`, which names the last push.
     public var version: String?
 
     /// A reference by parts; checked when it is used.
@@ -33,6 +35,12 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     public var version: String
     /// The aliases that name it, without `latest`.
     public var aliases: [String] = []
+    /// `tags`, and the refs by which followers serve it although a Hub commit has moved them on. Nil for none.
+    package var tagNames, servedAs: [String]?
+    /// `isLatest`.
+    package var hasLatest: Bool?
+    /// `origin`. Nil for a version of an earlier release.
+    package var recordedOrigin: VersionOrigin?
     /// What its author said about it; empty for nothing.
     public var message = ""
     /// Its labels. They never change.

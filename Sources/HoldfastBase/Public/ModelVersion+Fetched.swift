@@ -1,18 +1,19 @@
 package import Primitives
+internal import ReplicaCore
 
 extension ModelVersion {
     /// How the name of a partial version begins.
     public static let partialPrefix = FetchedVersion.partialPrefix
 
     /// Whether it is a whole commit of an upstream hub, which a gateway or an import has fetched.
-    public var isFetched: Bool { fetched?.isPartial == false }
+    public var isFetched: Bool { origin.kind == .upstream }
 
     /// Whether it holds only one file from an upstream hub, the list of a commit's files, or another name of a model.
     /// It is never `latest`, and `Store.models` leaves it out.
-    public var isPartial: Bool { fetched?.isPartial == true }
+    public var isPartial: Bool { origin.kind == .cache }
 
     /// The upstream's commit for which it was fetched; nil if it was pushed.
-    public var fetchedCommit: String? { fetched?.commit }
+    public var fetchedCommit: String? { origin.commit }
 
     /// The labels that mark a version as fetched. Its name must begin with the commit, or with `partialPrefix`.
     ///

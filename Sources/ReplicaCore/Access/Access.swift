@@ -66,7 +66,7 @@ extension Command {
                 [.model(asked.state == .freed ? .deleteNow : .delete, asked.name)]
                     + (asked.isForced ? [.model(.alias, asked.name)] : []))
         case .policy(let command): command.access
-        case .alias(let change): .model(.alias, change.name)
+        case .alias(let change): change.access
         case .rollout(let command): command.isOfLeader ? .members : .model(.alias, command.name)
         case .access(let command): command.access
         case .site(.follow), .site(.enroll): .everything
@@ -78,7 +78,7 @@ extension Command {
         case .audit, .layerDigests: .members
         case .backup(let command): command.access
         case .bucket(_, let command): command.access
-        case .complete, .lineage, .uploadExpire, .partsExpire, .raiseFeatures, .site, .free: .members
+        case .complete, .lineage, .uploadExpire, .partsExpire, .raiseFeatures, .beginRefs, .site, .free: .members
         }
     }
 }

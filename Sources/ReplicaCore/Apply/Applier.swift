@@ -24,6 +24,8 @@ package struct Applier: Sendable {
     package internal(set) var lineage: Lineage?
     /// The replicated feature version: what every member knows.
     package internal(set) var featureVersion = FeatureVersion.first
+    /// Whether the other site may still run a release that cannot read format 2 of `RefTable`.
+    package internal(set) var awaitsOtherSite = false
     /// How far each node is complete, by node.
     package internal(set) var completeness: [Completeness] = []
     /// This cluster's part in a pair of sites.
@@ -94,6 +96,7 @@ package struct Applier: Sendable {
         bucket = try BucketRecord.read(from: rows)
         lineage = try ModelReader.lineage(rows: rows)
         featureVersion = try ModelReader.featureVersion(rows: rows)
+        awaitsOtherSite = try rows.get(RowKey.awaitsOtherSite) != nil
         completeness = try ModelReader.completeness(rows: rows)
         site = try rows.value(SiteRecord.self, at: RowKey.site) ?? SiteRecord()
         siteProgress = try rows.value(SiteProgress.self, at: RowKey.siteProgress) ?? SiteProgress()
@@ -343,6 +346,9 @@ package struct Applier: Sendable {
         case .rollout(let command): return try perform(command, &group)
         case .policy(let command): return try perform(command, &group)
         case .raiseFeatures(let version): return try raiseFeatures(to: version, &group)
+        case .beginRefs:
+            beginRefs(&group)
+            return .done(revision: state.revision)
         case .site(let command): return try perform(command, &group)
         case .audit(let command): return try perform(command, &group)
         case .backup(let command): return try perform(command, &group)
@@ -399,6 +405,7 @@ package struct Applier: Sendable {
             keptTimes.isInherited = true
             group.overlay.put(RowKey.keptTimes, keptTimes.encoded())
         }
+        if featureVersion < FeatureVersion.sixth, version >= FeatureVersion.sixth { awaitOtherSite(&group) }
         featureVersion = version
         var row = ByteWriter()
         row.byte(1)

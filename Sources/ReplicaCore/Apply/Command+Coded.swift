@@ -36,6 +36,7 @@ extension Command: Coded {
         static let uploadSeal: UInt8 = 97
         static let partsExpire: UInt8 = 98
         static let rollout: UInt8 = 99
+        static let beginRefs: UInt8 = 100
     }
 
     /// Whether a command that begins with this byte writes users' keys.
@@ -59,6 +60,7 @@ extension Command: Coded {
         case .compact(let revision):
             writer.byte(Tag.compact)
             writer.varint(revision)
+        case .beginRefs: writer.byte(Tag.beginRefs)
         case .openSession: writer.byte(Tag.openSession)
         case .closeSession: writer.byte(Tag.closeSession)
         case .trust(let trust):
@@ -166,6 +168,7 @@ extension Command: Coded {
         case Tag.delete: return .delete(try KeySelector.decode(from: &reader))
         case Tag.transaction: return .transaction(try Transaction.decode(from: &reader))
         case Tag.compact: return .compact(revision: try reader.varint())
+        case Tag.beginRefs: return .beginRefs
         case Tag.openSession: return .openSession
         case Tag.closeSession: return .closeSession
         case Tag.trust: return .trust(try .decode(from: &reader))
@@ -229,9 +232,10 @@ extension Publication: Coded {
         marks.encode(into: &writer)
         signed.encode(into: &writer)
         let kind: UInt8 = (isCopy ? 4 : 0) | (needsListing ? 8 : 0) | (ends == nil ? 0 : 16)
-        writer.byte((reusesLatest ? 1 : 0) | (ifLatest == nil ? 0 : 2) | kind)
+        writer.byte((reusesLatest ? 1 : 0) | (ifLatest == nil ? 0 : 2) | (placement == nil ? 0 : 32) | kind)
         if let ifLatest { writer.text(ifLatest) }
         ends?.encode(into: &writer)
+        placement?.encode(into: &writer)
         writer.bool(uploadNumber != nil)
         if let uploadNumber { writer.varint(uploadNumber) }
         writer.varint(storedBytes)
@@ -252,12 +256,13 @@ extension Publication: Coded {
         publication.marks = try .decode(from: &reader)
         publication.signed = try .decode(from: &reader)
         let flags = try reader.byte()
-        guard flags < 32 else { throw .unknownTag(what: codedName, flags) }
+        guard flags < 64 else { throw .unknownTag(what: codedName, flags) }
         publication.reusesLatest = flags & 1 != 0
         publication.isCopy = flags & 4 != 0
         publication.needsListing = flags & 8 != 0
         publication.ifLatest = flags & 2 != 0 ? try reader.text() : nil
         if flags & 16 != 0 { publication.ends = try .decode(from: &reader) }
+        if flags & 32 != 0 { publication.placement = try .decode(from: &reader) }
         publication.uploadNumber = try reader.bool() ? try reader.varint() : nil
         publication.storedBytes = try reader.varint()
         return publication

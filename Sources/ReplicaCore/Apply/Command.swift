@@ -71,6 +71,8 @@ package enum Command: Sendable, Hashable {
     /// Every member knows this feature version: it may be used from here on. A lower one
     /// than is active changes nothing.
     case raiseFeatures(to: UInt32)
+    /// The other site has `FeatureVersion.sixth` too, so `ReplicatedState.hasRefs` begins.
+    case beginRefs
     /// This cluster's part in a pair of sites.
     case site(SiteCommand)
     case audit(AuditCommand)
@@ -112,7 +114,7 @@ extension Command {
         // A member that does not lead sends `holdForSeed` when a standby asks it for history, and `drilled` when it led
         // at the beginning of a drill.
         case .site(.holdForSeed), .site(.drilled): nil
-        case .lineage, .uploadExpire, .uploadSeal, .partsExpire, .publish, .raiseFeatures, .site: .leader
+        case .lineage, .uploadExpire, .uploadSeal, .partsExpire, .publish, .raiseFeatures, .beginRefs, .site: .leader
         }
     }
 }
@@ -199,7 +201,7 @@ package struct Publication: Sendable, Hashable {
     package var files: UInt64
     package var durableOn: [Receipt]
     package var notes = VersionNotes()
-    /// If no version is named and the highest one has the same content, the answer is that version.
+    /// If no version is named and the latest one has the same content, the answer is that version.
     package var reusesLatest = false
     /// The version that `latest` must name, or empty if there must be none. It needs `FeatureVersion.fourth`.
     package var ifLatest: String?
@@ -209,6 +211,8 @@ package struct Publication: Sendable, Hashable {
     package var needsListing = false
     /// It commits these parts, and ends them. That needs `FeatureVersion.fifth`.
     package var ends: Part.Folder?
+    /// Nil from a client of release 0.3.0, and before `ReplicatedState.hasRefs`.
+    package var placement: Placement?
     /// What the leader found in the bytes.
     package var marks = FileMarks()
     package var signed = Endorsement()

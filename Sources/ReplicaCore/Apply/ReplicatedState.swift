@@ -17,6 +17,8 @@ package struct ReplicatedState: Sendable {
     package var lineage: Lineage?
     /// The replicated feature version: what every member knows.
     package var featureVersion = FeatureVersion.first
+    /// Whether `latest` and the tags are refs. That needs `FeatureVersion.sixth` at both sites.
+    package var hasRefs = false
     /// This cluster's part in a pair of sites.
     package var site = SiteRecord()
     /// Whether this site acts by itself.
@@ -61,6 +63,7 @@ extension Applier {
         replicated.completeness = completeness
         replicated.lineage = lineage
         replicated.featureVersion = featureVersion
+        replicated.hasRefs = hasRefs
         replicated.site = site
         replicated.automation = automation
         replicated.keptTimes = keptTimes

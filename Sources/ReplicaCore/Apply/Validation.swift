@@ -32,6 +32,7 @@ extension Command {
             if publication.durableOn.count > Limits.membersMax {
                 return Refusal(.invalidArgument, "\(publication.durableOn.count) receipts; a cluster is smaller")
             }
+            if let refusal = publication.placement?.refusal { return refusal }
             return Check.name(publication.name) ?? publication.version.flatMap(Check.version)
                 ?? publication.notes.refusal ?? publication.ifLatest.flatMap { $0.isEmpty ? nil : Check.version($0) }
         case .deletion(let deletion):
@@ -60,7 +61,8 @@ extension Command {
             return version > FeatureVersion.first
                 ? nil : Refusal(.invalidArgument, "Every cluster has feature version \(version) already.")
         case .site(let command): return command.refusal
-        case .compact, .openSession, .closeSession, .uploadAbort, .uploadExpire, .partsExpire, .complete: return nil
+        case .compact, .openSession, .closeSession, .uploadAbort, .uploadExpire, .partsExpire, .complete, .beginRefs:
+            return nil
         }
     }
 }

@@ -1,7 +1,7 @@
 internal import Primitives
 
 // Deleting versions (`Docs/Design/Models.md`). Only the log decides whether chunks may go, and no clock does. So an undelete comes
-// either before the command that frees the version, and finds every chunk, or after it, and is refused.
+// either before the command that frees the version, and finds every chunk, or after it, and needs an import first.
 extension Applier {
     mutating func perform(_ deletion: Deletion, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         guard !deletion.retires else { return try retire(deletion.versions, of: deletion.name, &group) }
@@ -10,13 +10,15 @@ extension Applier {
         if hides, let refusal = try refusal(ofDeleting: deletion.versions, of: name, &group) {
             return .refused(refusal)
         }
-        let table = try aliases(of: name, &group)
-        var changing: [StoredVersion] = []
+        var table = try refs(of: name, &group)
+        let before = table
+        var (changing, named): ([StoredVersion], [StoredVersion]) = ([], [])
         var outcome = Outcome.done(revision: state.revision)
         for version in deletion.versions {
             guard let model = try model(name, version, &group) else { return .refused(.noVersion(name, version)) }
-            if hides, !deletion.isForced, let alias = table.naming(version).first {
-                return .refused(.isProtected(name, version, by: alias))
+            named.append(model)
+            if hides, !deletion.isForced, let ref = table.naming(version).first(where: { $0.name != version }) {
+                return .refused(.isProtected(name, version, by: ref.name))
             }
             switch (model.record.state, deletion.state) {
             case (.freed, .undeleted): return .refused(.isDeleted(name, version, isFreed: true))
@@ -27,12 +29,14 @@ extension Applier {
                 changing.append(model)
             }
         }
-        guard !changing.isEmpty else { return outcome }
+        // An import may have brought the version back without its refs.
+        guard !changing.isEmpty || !hides && table.since != nil else { return outcome }
         if hides {
             group.noteDeletion(versions: UInt64(changing.count), of: name)
         } else {
             var words: [String: String] = [:]
-            for version in changing.map(\.resolvable) where featureVersion >= FeatureVersion.fifth {
+            for version in changing.map(\.resolvable) where featureVersion >= FeatureVersion.fifth && table.since == nil
+            {
                 if let refusal = try clash(of: version, in: name, isReturning: true, &group) {
                     return .refused(refusal)
                 }
@@ -41,16 +45,28 @@ extension Applier {
                     return .refused(.isTag(name, word, version: other))
                 }
             }
+            // Keeps (3) of `RefTable`.
+            if table.since != nil, let ref = changing.compactMap({ table[$0.version] }).first {
+                return .refused(.isAlias(name, ref.name))
+            }
             var bytes: UInt64 = 0
             for model in changing { bytes = bytes.plus(try model.record.countedBytes(rows: group.overlay)) }
-            if let refusal = try refusal(ofAdding: bytes, to: name, &group) { return .refused(refusal) }
+            if !changing.isEmpty, let refusal = try refusal(ofAdding: bytes, to: name, &group) {
+                return .refused(refusal)
+            }
         }
         begin(&group)
-        if hides { try dropAliases(of: name, naming: Set(deletion.versions), &group) }
+        let versions = Set(deletion.versions)
+        // Before the migration, the order of the effects is that of release 0.3.0.
+        if hides, try dropRefs(naming: versions, from: &table, of: name, &group), table.since == nil {
+            try write(table, of: name, &group)
+        }
         for var model in changing {
             let wasDeleted = model.record.isDeleted
             if wasDeleted != hides {
-                try log(hides ? .deleted : .undeleted, name, version: model.version, &group)
+                try log(
+                    hides ? .deleted : .undeleted, name, version: model.version, by: hides ? .deletion : .undelete,
+                    &group)
             }
             if deletion.state == .freed {
                 group.effects.actions.append(AuditAction("model.free", "\(name)@\(model.version)"))
@@ -60,6 +76,17 @@ extension Applier {
             if wasDeleted != hides { try countInQuotas(model, &group) }
             tell(of: model, &group)
             outcome = .brief(model)
+        }
+        if table.since != nil {
+            if hides {
+                try withdrawLatest(from: versions, in: &table, of: name, &group)
+            } else {
+                try restoreRefs(of: named, in: &table, &group)
+                try restoreLatest(to: versions, in: &table, of: name, &group)
+            }
+            if table != before || table.since == nextRevision && !changing.isEmpty {
+                try write(table, of: name, &group)
+            }
         }
         _ = commit(&group)
         raiseFeedFloor(&group)
@@ -72,7 +99,8 @@ extension Applier {
         switch condition {
         case nil: return nil
         case .latest(let expected):
-            return try (latest(of: name, &group)?.version ?? "") == expected ? nil : .latestHasChanged(name)
+            let table = try refs(of: name, &group)
+            return try (latest(of: name, in: table, &group)?.version ?? "") == expected ? nil : .latestHasChanged(name)
         case .listingsAsAt(let revision):
             let listings = KeySelector.prefix(ModelName.key(name, FetchedVersion.listingPrefix))
             // This range covers all commit IDs. It starts at "0-", because `key` encodes "0" as a number.
@@ -105,6 +133,7 @@ extension Applier {
             }
             changing.append(model)
         }
+        var table = try refs(of: name, &group)
         begin(&group)
         for var model in changing {
             model.record.retire()
@@ -112,6 +141,10 @@ extension Applier {
             group.effects.actions.append(AuditAction("model.retire", "\(name)@\(model.version)"))
             try put(ModelName.key(name, model.version), model.record.encoded()[...], lease: 0, in: .system, &group)
             tell(of: model, &group)
+        }
+        if table.since != nil, !changing.isEmpty {
+            try withdrawLatest(from: Set(versions), in: &table, of: name, &group)
+            try write(table, of: name, &group)
         }
         return .done(revision: commit(&group))
     }
@@ -137,9 +170,10 @@ extension Applier {
 
 extension Outcome {
     /// The version without its notes. A session keeps thousands of answers, and writes them all with every command.
-    fileprivate static func brief(_ model: StoredVersion) -> Outcome {
+    static func brief(_ model: StoredVersion) -> Outcome {
         var model = model
         (model.record.notes, model.record.marks) = (VersionNotes(), FileMarks())
+        (model.record.origin, model.record.returnedAt) = (nil, 0)
         return .model(model)
     }
 }

@@ -13,26 +13,16 @@ extension Applier {
             return .refused(ends.refusal(in: wanted.name))
         }
         if let refusal = try refusal(of: wanted, from: upload, &group) { return .refused(refusal) }
-        if let expected = wanted.ifLatest, try (latest(of: wanted.name, &group)?.version ?? "") != expected {
-            return .refused(.latestHasChanged(wanted.name))
-        }
+        var table = try refs(of: wanted.name, &group)
+        if table.since == nil, wanted.placement != nil { return .refused(.refsWait) }
+        if let refusal = try refusal(unlessLatestOf: wanted, in: table, &group) { return .refused(refusal) }
         let version: String
-        if let chosen = wanted.version ?? upload.version {
-            guard chosen != AliasTable.latest, try aliases(of: wanted.name, &group)[chosen] == nil else {
-                return .refused(.isAlias(wanted.name, chosen))
-            }
-            version = chosen
-        } else if wanted.reusesLatest, let last = try latest(of: wanted.name, &group), last.record.root == wanted.root {
-            version = last.version
-        } else {
-            var next = try nextWholeNumber(of: wanted.name, &group)
-            while try refusal(ofTaking: String(next), in: wanted.name, &group) != nil { next += 1 }
-            guard next <= ModelName.wholeNumberMax else {
-                return .refused(
-                    Refusal(.resourceExhausted, "'\(wanted.name)' has the highest number a version can have; name one"))
-            }
-            version = String(next)
+        switch try self.version(for: wanted, from: upload, in: table, &group) {
+        case .success(let chosen): version = chosen
+        case .failure(let refusal): return .refused(refusal)
         }
+        let placement =
+            table.since == nil ? nil : wanted.placement ?? Placement(ofOld: wanted, as: version, firstAt: time)
         let existing = try model(wanted.name, version, &group)
         var lacksList = false
         if featureVersion >= FeatureVersion.fifth, let existing, existing.record.state != .freed {
@@ -44,58 +34,106 @@ extension Applier {
         {
             return .refused(breach.refusal(wanted.name, nil))
         }
-        if let existing {
+        let isCacheEntry = placement?.origin.kind == .cache && existing?.origin.kind == .cache
+        if let existing, !(isCacheEntry && existing.record.state == .freed) {
             guard existing.record.root == wanted.root, wanted.ends == nil else {
                 return .refused(.hasOtherContent(wanted.name, version))
             }
-            guard !existing.record.isDeleted || isLeadersRepair else {
-                return .refused(.wasDeleted(wanted.name, version))
+            if existing.record.isDeleted, !isLeadersRepair {
+                guard wanted.placement?.origin.isBroughtIn == true || isCacheEntry else {
+                    return .refused(.wasDeleted(wanted.name, version))
+                }
+                if !isCacheEntry, let refusal = refusal(of: .model(.delete, wanted.name), group) {
+                    return .refused(refusal)
+                }
             }
-            if lacksList, upload.count != existing.record.chunks { return .refused(.lacksChunkList(existing)) }
-            if !isLeadersRepair, !wanted.signed.signers.isEmpty {
-                _ = try perform(.endorse(name: wanted.name, version: version, root: wanted.root, wanted.signed), &group)
+            // A version that was deleted takes the new upload, whose chunks a quorum has just confirmed.
+            if !existing.record.isDeleted || isLeadersRepair {
+                return try repair(existing, by: wanted, from: place, lacksList: lacksList, isLeadersRepair, &group)
             }
-            if lacksList { return try restoreChunkList(of: existing, from: place, &group) }
-            close(place, as: version, &group)
-            return .model(existing)
         }
-        let new = Resolver.Version(
-            name: wanted.name, word: version, labels: wanted.notes.labels, order: 0, isDeleted: false, isRetired: false)
-        if let refusal = try clash(of: new, in: wanted.name, isReturning: time != nil, &group) {
+        if let refusal = try refusal(ofNew: version, wanted, placement, firstAt: time, in: table, &group) {
             return .refused(refusal)
         }
-        if let refusal = try refusal(ofCommit: wanted, &group) { return .refused(refusal) }
-        if wanted.needsListing, let refusal = try refusal(ofUnlisted: new, in: wanted.name, &group) {
-            return .refused(refusal)
-        }
-        var counted = upload
-        (counted.statedBytes, counted.storedBytes) = (wanted.bytes, wanted.storedBytes)
-        let excess = try refusal(ofAdding: counted.info.countedBytes, to: wanted.name, &group) {
-            $0.info.push == upload.info.push || $0.isEnded(by: wanted)
-        }
-        if let excess { return .refused(excess) }
-        // The version takes the place of the reservation that earlier tries of this push have shared.
-        for other in uploads.indices where uploads[other].info.push == upload.info.push && upload.statedBytes > 0 {
-            uploads[other].statedBytes = 0
-            write(uploads[other], &group)
-        }
-        uploads[place] = counted
-        let record = ModelRecord(
+        if let refusal = try takeRoom(for: wanted, from: place, &group) { return .refused(refusal) }
+        var record = ModelRecord(
             root: wanted.root, bytes: wanted.bytes, chunks: wanted.chunks, files: wanted.files, upload: upload.id,
             uploadNumber: upload.number, time: time ?? group.time, notes: wanted.notes, marks: wanted.marks)
-        let model = try write(record, wanted.signed, wanted.name, version, &group)
+        if let placement { describe(&record, by: placement, replacing: isCacheEntry ? nil : existing, group) }
+        if existing != nil { record.returnedAt = nextRevision }
+        let model = try write(record, wanted.signed, wanted.name, version, placement, &table, &group)
         close(place, as: version, &group)
         if wanted.ends != nil { endParts(&group) { $0.isEnded(by: wanted) } }
         group.notePush(to: wanted.name)
         try countInQuotas(model, &group)
         tell(of: model, &group)
+        if existing != nil { raiseFeedFloor(&group) }
         return .model(model)
+    }
+
+    /// The name of the version that a publish means.
+    private func version(
+        for wanted: Publication, from upload: UploadRecord, in table: RefTable, _ group: inout ApplyGroup
+    ) throws(RowError) -> Result<String, Refusal> {
+        if let chosen = wanted.version ?? upload.version {
+            let isFree = chosen != RefTable.latest && table[chosen]?.version ?? chosen == chosen
+            return isFree ? .success(chosen) : .failure(.isAlias(wanted.name, chosen))
+        }
+        // Followers must get the files of a push, even if a Hub commit has brought the same ones.
+        if wanted.reusesLatest, wanted.placement?.isCommit != true, table.latest.served == table.latest.version,
+            let last = try latest(of: wanted.name, in: table, &group), last.record.root == wanted.root
+        {
+            return .success(last.version)
+        }
+        var next = try nextWholeNumber(of: wanted.name, &group)
+        while table[String(next)] != nil { next += 1 }
+        while table.since == nil, try refusal(ofTaking: String(next), in: wanted.name, &group) != nil { next += 1 }
+        guard next <= ModelName.wholeNumberMax else {
+            return .failure(
+                Refusal(.resourceExhausted, "'\(wanted.name)' has the highest number a version can have; name one"))
+        }
+        return .success(String(next))
+    }
+
+    /// Answers a publish of a version that exists. It may bring a signature or the list of chunks, and it moves no ref.
+    private mutating func repair(
+        _ existing: StoredVersion, by wanted: Publication, from place: Int, lacksList: Bool, _ isOfLeader: Bool,
+        _ group: inout ApplyGroup
+    ) throws(RowError) -> Outcome {
+        if lacksList, uploads[place].count != existing.record.chunks { return .refused(.lacksChunkList(existing)) }
+        if !isOfLeader, !wanted.signed.signers.isEmpty {
+            _ = try perform(
+                .endorse(name: wanted.name, version: existing.version, root: wanted.root, wanted.signed), &group)
+        }
+        if lacksList { return try restoreChunkList(of: existing, from: place, &group) }
+        close(place, as: existing.version, &group)
+        return .model(existing)
+    }
+
+    /// Lets the version take the place of the reservation that all tries of its push have shared.
+    private mutating func takeRoom(for wanted: Publication, from place: Int, _ group: inout ApplyGroup) throws(RowError)
+        -> Refusal?
+    {
+        let upload = uploads[place]
+        var counted = upload
+        (counted.statedBytes, counted.storedBytes) = (wanted.bytes, wanted.storedBytes)
+        let excess = try refusal(ofAdding: counted.info.countedBytes, to: wanted.name, &group) {
+            $0.info.push == upload.info.push || $0.isEnded(by: wanted)
+        }
+        if let excess { return excess }
+        for other in uploads.indices where uploads[other].info.push == upload.info.push && upload.statedBytes > 0 {
+            uploads[other].statedBytes = 0
+            write(uploads[other], &group)
+        }
+        uploads[place] = counted
+        return nil
     }
 
     /// A version has a new state.
     mutating func tell(of model: StoredVersion, _ group: inout ApplyGroup) {
         group.output.models.append(model)
         if model.record.state == .freed { state.lastFreed = max(state.lastFreed, model.modRevision) }
+        state.lastFreed = max(state.lastFreed, model.record.returnedAt)
         publishedRevision = max(publishedRevision, model.publishedRevision)
     }
 
@@ -160,6 +198,8 @@ extension Applier {
         _ signed: Endorsement,
         _ name: String,
         _ version: String,
+        _ placement: Placement?,
+        _ table: inout RefTable,
         _ group: inout ApplyGroup
     ) throws(RowError) -> StoredVersion {
         begin(&group)
@@ -167,7 +207,9 @@ extension Applier {
         if !signed.signers.isEmpty {
             try put(Endorsement.key(name, version), signed.encoded()[...], lease: 0, in: .system, &group)
         }
-        try log(.published, name, version: version, &group)
+        let kind: ModelLogEntry.Kind = record.returnedAt == 0 ? .published : .undeleted
+        try log(kind, name, version: version, by: placement?.cause, &group)
+        if let placement { try place(version, of: name, placement, in: &table, &group) }
         let revision = commit(&group)
         return StoredVersion(
             name: name, version: version, record: record, publishedRevision: revision, modRevision: revision,

@@ -38,13 +38,18 @@ extension Applier {
             else { return nil }
             return Refusal(.alreadyExists, "A version that a failover or a restore has lost may have had this name.")
         }
-        let spellings = try spellings(of: wanted.name, &group)
-        let found = Resolver.home(of: wanted.name, among: spellings) { _ in true }
-        let hidesPushed = spellings.contains(where: \.holdsPushed) && found.pushed != [wanted.name]
+        return try refusal(ofHiding: wanted.name, &group)
+    }
+
+    /// Refuses the first commit of a Hub client to a name that means another model.
+    func refusal(ofHiding name: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+        let spellings = try spellings(of: name, &group)
+        let found = Resolver.home(of: name, among: spellings) { _ in true }
+        let hidesPushed = spellings.contains(where: \.holdsPushed) && found.pushed != [name]
         guard hidesPushed || found.pushed.isEmpty && found.fetched != nil else { return nil }
         return Refusal(
             .preconditionFailed,
-            "Somebody has \(hidesPushed ? "pushed" : "fetched") \(wanted.name), perhaps in another letter case, so nothing "
+            "Somebody has \(hidesPushed ? "pushed" : "fetched") \(name), perhaps in another letter case, so nothing "
                 + "was published. \(hidesPushed ? "Upload again to add to that model." : "Choose another name.")")
     }
 

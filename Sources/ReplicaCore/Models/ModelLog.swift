@@ -85,7 +85,8 @@ package enum ModelLog {
 
     /// Throws if a system key from the other site holds something that nobody could read later.
     static func check(key: Bytes, value: Bytes) throws(DecodeError) {
-        if key.starts(with: AliasTable.allKeys) { _ = try AliasTable(decoding: value) }
+        if key.starts(with: RefTable.allKeys) { _ = try RefTable(decoding: value) }
+        if key.starts(with: ModelChange.allKeys) { _ = try ModelChange(decoding: value) }
         if key.starts(with: Endorsement.allKeys) { _ = try Endorsement(decoding: value) }
         if key.starts(with: Rollout.allKeys) { _ = try Rollout(decoding: value) }
         _ = try entry(key: key, value: value)

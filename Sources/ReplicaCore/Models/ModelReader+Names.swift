@@ -122,7 +122,7 @@ extension ModelReader {
         func add(_ name: String, _ rows: borrowing Rows) throws(RowError) -> Bool {
             guard rights.allows(.model(.pull, name)) else { return true }
             var main: (word: String, version: StoredVersion)?
-            for word in [Resolver.main, AliasTable.latest] where main == nil {
+            for word in [RefTable.main, RefTable.latest] where main == nil {
                 let version = try resolve(name: name, version: word, at: point, rows: rows)
                 if let version, !version.record.isDeleted { main = (word, version) }
             }
@@ -206,11 +206,17 @@ extension ModelReader {
         for version in versions where version.name == name && fits(version.version) { found[version.version] = version }
         // With its ending, `v1` sorts behind `v1.1`, although its key is before that one's.
         let shorter = from.indices.map { String(decoding: from[..<$0], as: UTF8.self) }.prefix(Names.wordBytesMax + 1)
-        let aliases = try aliases(of: name, at: point.revision, rows: rows).aliases.map(\.name)
-        for word in shorter + aliases + [AliasTable.latest] where fits(word) {
+        let aliases = try refs(of: name, at: point.revision, rows: rows).refs.map(\.name)
+        for word in shorter + aliases + [RefTable.latest] where fits(word) {
+            // `main` is listed only if a ref or a version has that name.
+            if word == RefTable.main, !aliases.contains(word),
+                try version(name, word, at: point.revision, rows: rows) == nil
+            {
+                continue
+            }
             found[word] = try resolve(name: name, version: word, at: point, rows: rows)
         }
-        let entries = found.filter { !$1.record.isDeleted && $1.fetched?.isPartial != true }
+        let entries = found.filter { !$1.record.isDeleted && $1.origin.kind != .cache }
             .map { (word: $0, version: $1, text: $0.utf8 + ending) }.sorted {
                 $0.text.lexicographicallyPrecedes($1.text)
             }

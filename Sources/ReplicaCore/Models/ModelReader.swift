@@ -26,7 +26,7 @@ package enum ModelReader {
         }
     }
 
-    /// The version, deleted or not, that has this name or this alias; nil stands for `latest`.
+    /// The version, deleted or not, that has this name or this ref; nil stands for `latest`.
     package static func resolve<Rows: RowReader & ~Copyable>(
         name: String,
         version: String?,
@@ -36,47 +36,36 @@ package enum ModelReader {
         guard Names.isModel(name) else { return nil }
         return try ErasedRows.with(rows) { rows throws(RowError) in
             // The release before TLS allowed a version of this name.
-            if let version, version == AliasTable.latest,
+            if let version, version == RefTable.latest,
                 let own = try Self.version(name, version, at: point.revision, rows: rows)
             {
                 return own
             }
-            guard let version, version != AliasTable.latest else {
+            guard let version, version != RefTable.latest else {
                 return try latest(of: name, bytesMax: .max, at: point, rows: rows)
             }
-            let named = try aliases(of: name, at: point.revision, rows: rows)[version]?.version
-            return try Self.version(name, named ?? version, at: point.revision, rows: rows)
+            let table = try refs(of: name, at: point.revision, rows: rows)
+            let found = try Self.version(name, table[version]?.version ?? version, at: point.revision, rows: rows)
+            if table.since == nil, found?.record.isDeleted != false,
+                let tagged = try Self.version(of: name, taggedAgainAs: version, at: point, rows: rows)
+            {
+                return tagged
+            }
+            return found == nil && version == RefTable.main
+                ? try latest(of: name, bytesMax: .max, at: point, rows: rows) : found
         }
     }
 
-    /// What `Resolver.latest` names; nil if there is no such version, or if `bytesMax` of versions do not show which.
-    static func latest<Rows: RowReader & ~Copyable>(
-        of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
+    /// What `latest` names.
+    ///
+    /// - Parameter bytesMax: as for `highest`.
+    package static func latest<Rows: RowReader & ~Copyable>(
+        of name: String, bytesMax: Int = .max, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> StoredVersion? {
-        let features = try featureVersion(rows: rows)
-        let order = VersionOrder(featureVersion: features)
-        // Whole numbers rank above all others, and so do their keys: usually the first one found is the answer.
-        for limit: UInt64 in [1, 64, 0] {
-            let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
-            let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
-            let own = try page.kvs.map(model).filter { $0.name == name }
-            // Commands resolve `latest`, so a member ignores what the others may not know.
-            let known = own.map { version in
-                var known = version.resolvable
-                if features < FeatureVersion.fourth { (known.fetched, known.isRetired) = (nil, false) }
-                if features < FeatureVersion.fifth {
-                    (known.ref, known.isDeleted) = (nil, known.isDeleted || known.isRetired)
-                    known.fetched?.rankOnMain = nil
-                }
-                if features < FeatureVersion.fifth, known.fetched?.isPartial == true {
-                    (known.fetched, known.isDeleted) = (nil, true)
-                }
-                return known
-            }
-            let highest = Resolver.latest(among: known, precedes: order.precedes).map { own[$0] }
-            if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
-        }
-        return nil
+        let table = try refs(of: name, at: point.revision, rows: rows)
+        guard table.since != nil else { return try highest(of: name, bytesMax: bytesMax, at: point, rows: rows) }
+        guard let latest = table.latest.version else { return nil }
+        return try version(name, latest, at: point.revision, rows: rows)
     }
 
     /// Up to `limit` versions of one model or of all, deleted ones included, in the order of their keys. `next` is the
@@ -102,7 +91,7 @@ package enum ModelReader {
         guard let upload = try rows.value(UploadRecord.self, at: RowKey.upload(id)), upload.number == number,
             upload.isPublished, let version = upload.version
         else { return false }
-        return try !aliases(of: upload.name, at: AppliedState(loading: rows).revision, rows: rows).naming(version)
+        return try !refs(of: upload.name, at: AppliedState(loading: rows).revision, rows: rows).naming(version)
             .isEmpty
     }
 
@@ -318,7 +307,7 @@ package enum ModelReader {
     }
 
     /// The version in a system row of a model.
-    private static func model(_ kv: KeyValue) throws(RowError) -> StoredVersion {
+    static func model(_ kv: KeyValue) throws(RowError) -> StoredVersion {
         guard let model = StoredVersion(kv) else { throw .corrupted("the row of a model version") }
         return model
     }
@@ -369,7 +358,7 @@ extension StoredVersion {
             return nil
         }
         self.init(
-            name: found.name, version: found.version, record: record, publishedRevision: kv.createRevision,
-            modRevision: kv.modRevision, modTime: kv.time)
+            name: found.name, version: found.version, record: record,
+            publishedRevision: max(kv.createRevision, record.returnedAt), modRevision: kv.modRevision, modTime: kv.time)
     }
 }

@@ -31,6 +31,9 @@ extension ByteWriter {
 extension ModelRecord: Coded {
     package static var codedName: String { "model record" }
 
+    /// Begins what format 2 adds. It stands where format 1 has the state.
+    private static let secondFormat: UInt8 = 0x7F
+
     package func encode(into writer: inout ByteWriter) {
         writer.digest(root)
         writer.varint(bytes)
@@ -39,23 +42,33 @@ extension ModelRecord: Coded {
         writer.identifier(upload)
         writer.varint(uploadNumber)
         writer.varint(time)
+        if let origin {
+            writer.byte(Self.secondFormat)
+            origin.encode(into: &writer)
+            writer.varint(returnedAt)
+        }
         writer.byte(state.rawValue)
         notes.encode(into: &writer)
         marks.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> ModelRecord {
-        ModelRecord(
+        var record = ModelRecord(
             root: try reader.digest(),
             bytes: try reader.varint(),
             chunks: try reader.varint(),
             files: try reader.varint(),
             upload: try reader.identifier(),
             uploadNumber: try reader.varint(),
-            time: try reader.varint(),
-            state: try State.decode(from: &reader),
-            notes: try .decode(from: &reader),
-            marks: try .decode(from: &reader))
+            time: try reader.varint())
+        var ahead = reader
+        if try ahead.byte() == secondFormat {
+            reader = ahead
+            (record.origin, record.returnedAt) = (try VersionOrigin.decode(from: &reader), try reader.varint())
+        }
+        record.state = try State.decode(from: &reader)
+        (record.notes, record.marks) = (try .decode(from: &reader), try .decode(from: &reader))
+        return record
     }
 }
 

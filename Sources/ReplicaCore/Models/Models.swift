@@ -3,7 +3,7 @@ package struct StoredVersion: Sendable, Hashable {
     package var name: String
     package var version: String
     package var record: ModelRecord
-    /// The revision that published it.
+    /// The revision that published it with its present upload.
     package var publishedRevision: UInt64
     /// The revision of the last change of its state.
     package var modRevision: UInt64
@@ -22,6 +22,12 @@ package struct StoredVersion: Sendable, Hashable {
         self.modTime = modTime
     }
 
+    /// Who has made it, and how.
+    package var origin: VersionOrigin {
+        record.origin
+            ?? VersionOrigin(name: name, version: version, labels: record.notes.labels, isRetired: record.isRetired)
+    }
+
     /// Whether every member must have its chunks.
     package func isKept(at point: ReadPoint) -> Bool { record.state != .freed || modRevision > point.freedFloor }
 }
@@ -29,7 +35,7 @@ package struct StoredVersion: Sendable, Hashable {
 /// The value of a model version's system row.
 package struct ModelRecord: Sendable, Hashable {
     /// ```
-    ///  published ─▶ deleted ◀─▶ undeleted        each of these ─▶ freed
+    ///  published ─▶ deleted ◀─▶ undeleted        each of these ─▶ freed ─▶ published, by an import
     /// ```
     package enum State: UInt8, Sendable, Hashable, CaseIterable {
         case published = 0
@@ -37,7 +43,7 @@ package struct ModelRecord: Sendable, Hashable {
         case deleted = 1
         /// Visible again. A state of its own, so that nobody takes its revision for the one that brought the chunks.
         case undeleted = 2
-        /// Hidden for ever. Its chunks may go once `AppliedState.freedFloor` has reached this revision.
+        /// Hidden. Its chunks may go once `AppliedState.freedFloor` has reached this revision.
         case freed = 3
     }
 
@@ -56,6 +62,10 @@ package struct ModelRecord: Sendable, Hashable {
     package var state: State
     package var notes: VersionNotes
     package var marks: FileMarks
+    /// Nil in format 1. Ask `StoredVersion.origin`.
+    package var origin: VersionOrigin?
+    /// The revision that has published it again after it was freed; 0 if none has.
+    package var returnedAt: UInt64 = 0
 
     /// Whether the version is hidden.
     package var isDeleted: Bool { state == .deleted || state == .freed }

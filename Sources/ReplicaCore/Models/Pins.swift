@@ -137,7 +137,8 @@ package enum Pins {
             return model.isKept(at: point)
         }
         let newest = try ModelReader.version(upload.name, version, at: .max, rows: rows)
-        if keeps(newest) { return true }
+        // The standby may still need the upload that the version had before it came back.
+        if keeps(newest) || newest?.record.returnedAt ?? 0 > point.freedFloor { return true }
         // A seed has staged another row of it: until the end of the seed this site is what it was.
         guard let newest, newest.modRevision > point.revision else { return false }
         return keeps(try ModelReader.version(upload.name, version, at: point.revision, rows: rows))

@@ -36,7 +36,7 @@ extension Applier {
         _ command: RolloutCommand, to word: String, _ options: Rollout.Options, _ group: inout ApplyGroup
     ) throws(RowError) -> Outcome {
         let (name, alias, next) = (command.name, command.alias, command.alias + Rollout.nextSuffix)
-        var table = try aliases(of: name, &group)
+        var table = try refs(of: name, &group)
         guard let from = table[alias]?.version else {
             return .refused(
                 Refusal(
@@ -62,7 +62,7 @@ extension Applier {
         begin(&group)
         // Followers read the rollout when they see this event, so it is written even if the alias does not move.
         try log(.aliasSet, name, version: model.version, alias: next, previous: table[next]?.version, &group)
-        table[next] = AliasTable.Alias(name: next, version: model.version, earlier: [])
+        table[next] = RefTable.Ref(name: next, version: model.version, earlier: [])
         try write(table, of: name, &group)
         let rollout = Rollout(
             name: name, alias: alias, from: from, to: model.version, id: nextRevision, starter: group.sender.who,
@@ -74,7 +74,7 @@ extension Applier {
     private mutating func advance(_ last: Rollout, to asked: Rollout.Progress, _ group: inout ApplyGroup)
         throws(RowError) -> Outcome
     {
-        var (rollout, table) = (last, try aliases(of: last.name, &group))
+        var (rollout, table) = (last, try refs(of: last.name, &group))
         let (name, before) = (last.name, last.progress)
         rollout.progress = asked
         if let reason = try last.staleness(at: readPoint, rows: group.overlay) {
@@ -96,7 +96,7 @@ extension Applier {
         begin(&group)
         if now == .done {
             let earlier = Array(((table[last.alias]?.earlier ?? []) + [last.from]).suffix(Limits.rollbacksMax))
-            table[last.alias] = AliasTable.Alias(name: last.alias, version: last.to, earlier: earlier)
+            table[last.alias] = RefTable.Ref(name: last.alias, version: last.to, earlier: earlier)
             try log(.aliasSet, name, version: last.to, alias: last.alias, previous: last.from, &group)
         }
         if !now.isActive {
@@ -133,7 +133,7 @@ extension Applier {
 
     /// A rollback during a rollout undoes that rollout for all followers at once, and leaves the alias where it is.
     /// No other rollback answers with a `previous` that equals its `version`. Returns nil for every other change.
-    mutating func rollBackRollout(_ asked: AliasChange, in table: inout AliasTable, _ group: inout ApplyGroup)
+    mutating func rollBackRollout(_ asked: AliasChange, in table: inout RefTable, _ group: inout ApplyGroup)
         throws(RowError) -> Outcome?
     {
         guard asked.step == .rollBack, featureVersion >= FeatureVersion.sixth,
@@ -163,7 +163,7 @@ extension Applier {
     }
 
     /// Somebody changes the alias in the revision that is being made. That ends its rollout, or the alarm about it.
-    mutating func supersede(_ last: Rollout, in table: inout AliasTable, _ group: inout ApplyGroup) throws(RowError) {
+    mutating func supersede(_ last: Rollout, in table: inout RefTable, _ group: inout ApplyGroup) throws(RowError) {
         var rollout = last
         guard last.progress.state.isActive || last.isAlarming else { return }
         if last.progress.state.isActive {
@@ -192,7 +192,7 @@ extension Applier {
         return try Rollout.list(keys, at: readPoint, rows: group.overlay)
     }
 
-    private mutating func dropNext(of rollout: Rollout, from table: inout AliasTable, _ group: inout ApplyGroup)
+    private mutating func dropNext(of rollout: Rollout, from table: inout RefTable, _ group: inout ApplyGroup)
         throws(RowError)
     {
         guard table[rollout.next]?.version == rollout.to else { return }

@@ -109,7 +109,7 @@ package struct Rollout: Sendable, Hashable {
         if try Leaps.isDue(rows: rows) || Leaps.isFar(point.revision, above: id) {
             return "The cluster has had a forced promotion, a recovery or a restore."
         }
-        let table = try ModelReader.aliases(of: name, at: point.revision, rows: rows)
+        let table = try ModelReader.refs(of: name, at: point.revision, rows: rows)
         return table[alias]?.version == from && table[next]?.version == to ? nil : "An alias has moved meanwhile."
     }
 }
@@ -133,8 +133,11 @@ package struct RolloutCommand: Sendable, Hashable {
 
     /// Why this command can never be applied, if so.
     var refusal: Refusal? {
+        guard alias != RefTable.latest else {
+            return Refusal(.invalidArgument, "Every push moves 'latest'. Roll out an alias of your own, such as prod.")
+        }
         guard case .start(let version, let options) = step else {
-            return Command.alias(AliasChange(name: name, alias: alias, .delete)).refusal
+            return Command.alias(AliasChange(name: name, alias: alias, .rollBack)).refusal
         }
         if let refusal = Command.alias(AliasChange(name: name, alias: alias, .set(version))).refusal { return refusal }
         let flaw: String? =

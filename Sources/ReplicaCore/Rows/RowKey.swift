@@ -266,6 +266,8 @@ enum RowKey {
     static let featureVersion: [UInt8] = [metaByte, 24]
     /// This site's `KeptTimes`; absent until they first change.
     static let keptTimes: [UInt8] = [metaByte, 25]
+    /// `Applier.awaitsOtherSite`.
+    static let awaitsOtherSite: [UInt8] = [metaByte, 26]
 
     /// This cluster's part in a pair of sites; absent while it was never in one.
     static let site: [UInt8] = [metaByte, 32]

@@ -254,9 +254,11 @@ extension Applier {
         } catch {
             return .refused(Refusal(.corrupted, "The primary sent changes that cannot be applied: \(error)"))
         }
+        var bringsRefs = false
         // Every version must be whole on a quorum here before its row is.
         for (_, _, effects) in decoded {
             for case .put(.system, let key, let value, _) in effects {
+                bringsRefs = bringsRefs || RefTable.isSecondFormat(key: key, value: value)
                 guard ModelName.decode(key) != nil else { continue }
                 let record: ModelRecord
                 do throws(DecodeError) {
@@ -270,6 +272,14 @@ extension Applier {
                     return .refused(refusal)
                 }
             }
+        }
+        if bringsRefs {
+            // A member of an older release refuses this shipment too.
+            guard featureVersion >= FeatureVersion.sixth else {
+                return .refused(
+                    Refusal(.unavailable, "The primary uses feature version 6. Upgrade all nodes of this site."))
+            }
+            beginRefs(&group)
         }
         for (entry, next) in zip(shipment.entries, decoded) {
             try replay(next.effects, of: entry, time: next.time, &group)

@@ -182,7 +182,8 @@ extension Command {
         case .bucket(_, .revive): true
         case .audit, .automation, .bucket, .layerDigests, .partsExpire: false
         case .backup(let command): command.isWrite
-        case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .site: false
+        case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .beginRefs, .site:
+            false
         }
     }
 }

@@ -1,6 +1,6 @@
 internal import ReplicaCore
 
-/// One thing that happened to a version or an alias of a model.
+/// One thing that happened to a version or a ref of a model. The refs are the aliases, the tags and `latest`.
 public struct ModelEvent: Codable, Sendable, Hashable {
     /// What can happen.
     public enum Kind: String, Codable, Sendable {
@@ -16,6 +16,22 @@ public struct ModelEvent: Codable, Sendable, Hashable {
         case aliasRolledBack
         /// An alias was deleted.
         case aliasDeleted
+    }
+
+    /// Why it happened.
+    public enum Cause: String, Codable, Sendable {
+        /// Somebody has changed a ref, or a rollout has.
+        case command
+        /// A push, or a commit of parts.
+        case push
+        /// A Hub client's commit. Followers skip the moves that it makes.
+        case hubCommit
+        /// An extract, an import, a replay, a copy or a move.
+        case `import`
+        /// A deletion or a retirement.
+        case deletion
+        /// An undelete.
+        case undelete
     }
 
     /// What happened.
@@ -34,8 +50,24 @@ public struct ModelEvent: Codable, Sendable, Hashable {
     public var previous: String?
     /// `version` as it is now. Only `Store.log` and `Store.watch` fill this in.
     public var model: ModelVersion?
+    /// The name of the token that has done it, or else `owner` or `cluster`. Only `Store.log` and `Store.watch` fill this
+    /// in, and only for what has happened since feature version 6.
+    public var author: String?
+    /// Why it happened; filled in like `author`.
+    public var cause: Cause?
 
-    init(_ entry: ModelLogEntry, of name: String) {
+    init(_ entry: ModelLogEntry, of name: String, by change: ModelChange? = nil) {
+        author = change?.author
+        cause =
+            switch change?.cause {
+            case nil: nil
+            case .command: .command
+            case .push: .push
+            case .hubCommit: .hubCommit
+            case .import: .import
+            case .deletion: .deletion
+            case .undelete: .undelete
+            }
         kind =
             switch entry.kind {
             case .published: .published

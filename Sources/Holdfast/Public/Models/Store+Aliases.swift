@@ -16,10 +16,12 @@ public struct ModelAlias: Codable, Sendable, Hashable {
     public var alias: String
     /// The version that it names.
     public var version: String
+    /// Whether it is a tag, which never moves.
+    public var isTag = false
 }
 
 extension Store {
-    /// Makes an alias, or moves it. If `version` is an alias itself, the version that it names now is meant.
+    /// Makes an alias, or moves it or `latest`. If `version` is an alias itself, the version that it names now is meant.
     ///
     /// - Returns: the move. If its `previous` equals its `version`, nothing was changed.
     /// - Throws: `preconditionFailed` if the condition is false, `invalidArgument` if the version is `incomplete`
@@ -48,7 +50,15 @@ extension Store {
         try await change(alias, of: name, .rollBack, condition, allowIncomplete: allowIncomplete)
     }
 
-    /// Deletes an alias. Its version stays.
+    /// Makes a tag: a name for a version that never moves. It needs feature version 6.
+    ///
+    /// - Throws: `alreadyExists` if a ref or a version has that name, `notFound` if the version does not exist.
+    @discardableResult
+    public func tag(_ version: String, of name: String, as tag: String) async throws(HoldfastError) -> ModelEvent {
+        try await change(tag, of: name, .tag(version), nil)
+    }
+
+    /// Deletes an alias or a tag. Its version stays.
     ///
     /// - Throws: `preconditionFailed` if the condition is false, `notFound` if the alias does not exist.
     @discardableResult
@@ -58,16 +68,15 @@ extension Store {
         try await change(alias, of: name, .delete, condition)
     }
 
-    /// The aliases of one model or of all, `latest` included, sorted by model and alias.
+    /// The aliases, the tags and `latest` of one model or of all, sorted by model and alias.
     public func aliases(
         of name: String? = nil, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> [ModelAlias] {
         var aliases: [ModelAlias] = []
-        let all = try await withListings(of: name, consistency)
-        let latest = Dictionary(grouping: all, by: \.name).compactMapValues(\.latest?.version)
-        for model in all where !model.isDeleted {
-            let words = model.aliases + (latest[model.name] == model.version ? [AliasTable.latest] : [])
+        for model in try await models(named: name, consistency: consistency) {
+            let words = model.aliases + (model.isLatest ? [RefTable.latest] : [])
             aliases += words.map { ModelAlias(name: model.name, alias: $0, version: model.version) }
+            aliases += model.tags.map { ModelAlias(name: model.name, alias: $0, version: model.version, isTag: true) }
         }
         return aliases.sorted { ($0.name, $0.alias) < ($1.name, $1.alias) }
     }

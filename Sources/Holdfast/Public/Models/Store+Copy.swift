@@ -14,18 +14,9 @@ extension Store {
     public func copy(
         _ source: ModelReference, to target: ModelReference, message: String? = nil, labels: [String: String] = [:]
     ) async throws(HoldfastError) -> PushResult {
-        try await copy(source, to: target, message: message, labels: labels, ifLatest: nil)
-    }
-
-    /// The same, with `PushOptions.ifLatest` and `PushOptions.isRetired`.
-    package func copy(
-        _ source: ModelReference, to target: ModelReference, message: String?, labels: [String: String],
-        ifLatest: ModelAlias.Condition?, isRetired: Bool = false
-    ) async throws(HoldfastError) -> PushResult {
         var model = try await resolve(source)
-        // A copy is on no branch of the source. Nor may it become the newest checkpoint of the source's own folder.
-        let dropped = [Resolver.refLabel, Resolver.parentLabel] + (target.name == model.name ? [Part.label] : [])
-        let inherited = model.labels.filter { !dropped.contains($0.key) }
+        // A copy must not become the newest checkpoint of the source's own folder.
+        let inherited = model.labels.filter { $0.key != Part.label || target.name != model.name }
         let notes = VersionNotes(
             message: message ?? "Copy of \(model.reference)", labels: inherited.merging(labels) { $1 })
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
@@ -47,7 +38,8 @@ extension Store {
 
         // The copy has an upload of its own. So it keeps its chunks itself, and is visible only if a quorum has them.
         var result = try await uploading(
-            ids, to: target, bytes: model.bytes, notes: notes, ifLatest: ifLatest, isRetired: isRetired
+            ids, to: target, bytes: model.bytes, notes: notes,
+            placement: Placement(importing: VersionOrigin(), publishedAt: nil)
         ) { (plane, upload) throws(HoldfastError) in
             // The question makes a sole voter check its files. The publish then misses a damaged one, unless it is repaired.
             _ = try await plane.lacking(in: upload, count: ids.count)
@@ -56,7 +48,6 @@ extension Store {
                 totals: UploadTotals(bytes: model.bytes, files: model.files, chunks: ids.count))
             return PushResult(model: copy, newBytes: 0, upload: upload.hex)
         }
-        if target.version != nil { result.warnings = await warningsIfNotLatest(result) }
         result.warnings += await warningsIfFolderMoved(by: result)
         result.warnings += await warningsIfNotNewest(result, in: folder)
         return result
@@ -65,12 +56,10 @@ extension Store {
     /// Opens an upload that names these chunks, and lets `publish` finish it. If that fails, the upload is aborted.
     /// If the other site takes over meanwhile, everything is done again there, under the same ID.
     func uploading<Value>(
-        _ ids: [ChunkID], to target: ModelReference, bytes: UInt64, notes: VersionNotes,
-        ifLatest: ModelAlias.Condition? = nil, isRetired: Bool = false,
+        _ ids: [ChunkID], to target: ModelReference, bytes: UInt64, notes: VersionNotes, placement: Placement,
         publish: (RoutedUploads, UploadID) async throws(HoldfastError) -> Value
     ) async throws(HoldfastError) -> Value {
-        let plane = RoutedUploads(
-            store: self, notes: notes, ifLatest: ifLatest, isCopy: ifLatest != nil, isRetired: isRetired)
+        let plane = RoutedUploads(store: self, notes: notes, placement: placement)
         let upload = UploadID(.random(in: 1 ... .max), .random(in: 0 ... .max))
         var opening = try await plane.begin(upload, name: target.name, version: target.version, bytes: bytes)
         do throws(HoldfastError) {

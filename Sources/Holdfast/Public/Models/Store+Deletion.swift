@@ -166,7 +166,7 @@ extension Store {
         let all = try await models(named: newest.name).filter {
             $0.resolvable.ref == newest.resolvable.ref && $0.isFetched == newest.isFetched
         }
-        let latest = try await version(AliasTable.latest, of: newest.name)?.version
+        let latest = try await version(RefTable.latest, of: newest.name)?.version
         let earlier = all.filter { $0.revision <= newest.revision }.sorted { $0.revision < $1.revision }
         // An import, a replay and an extraction give old versions new revisions. Their times or numbers show their age.
         var kept = Array(earlier.sorted { $0.publishedMilliseconds < $1.publishedMilliseconds }.suffix(count))

@@ -138,12 +138,12 @@ extension Store {
             }
             if options.isDryRun { return result }
             let chunks = try await restoration.reader.chunks(in: list)
-            let before = try await self.version(AliasTable.latest, of: target.name)
+            let before = try await self.version(RefTable.latest, of: target.name)
             // Hub clients read a model that was fetched in part, although it has no latest version.
             let wasPartial = before == nil && home.fetched != nil
             let made = try await publish(version, chunks, as: target, mayRenumber: renamed?.version == nil, restoration)
             result.target = made.reference.description
-            let wantsLatest = (model.version ?? AliasTable.latest) == AliasTable.latest && renamed?.version == nil
+            let wantsLatest = (model.version ?? RefTable.latest) == RefTable.latest && renamed?.version == nil
             if let text = await warning(extracting: made, asLatest: wantsLatest, after: before, wasPartial: wasPartial)
             {
                 result.warn(text)
@@ -194,7 +194,7 @@ extension Store {
     {
         let latest: ModelVersion?
         do throws(HoldfastError) {
-            latest = try await version(AliasTable.latest, of: made.name)
+            latest = try await version(RefTable.latest, of: made.name)
         } catch {
             return "It is not known which version is the latest now. \(error.message)"
         }
@@ -220,7 +220,10 @@ extension Store {
     ) async throws(HoldfastError) -> ModelVersion {
         let totals = UploadTotals(bytes: version.bytes, files: Int(clamping: version.files), chunks: chunks.count)
         let unnumbered = ModelReference(name: target.name)
-        return try await uploading(chunks.map(\.hash), to: unnumbered, bytes: version.bytes, notes: version.notes) {
+        return try await uploading(
+            chunks.map(\.hash), to: unnumbered, bytes: version.bytes, notes: version.notes,
+            placement: Placement(importing: VersionOrigin(), publishedAt: nil)
+        ) {
             (plane, upload) throws(HoldfastError) in
             let lacking = try await plane.lacking(in: upload, count: chunks.count, checksFiles: true).map {
                 (chunks[$0], $0)

@@ -83,7 +83,7 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
     let consistency: ReadConsistency
     let allowIncomplete: Bool
 
-    private var alias: String { reference.version ?? AliasTable.latest }
+    private var alias: String { reference.version ?? RefTable.latest }
 
     private func makeReader(_ consistency: ReadConsistency) -> ModelLogReader {
         ModelLogReader(store, reference.name, resolving: alias, consistency)
@@ -135,8 +135,7 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
                 let isHighest =
                     model.fetchedCommit == nil && model.resolvable.ref == nil && !model.retired
                     && last.map { $0.isFetched || ModelName.precedes($0.version, model.version) } ?? true
-                if followed.alias == AliasTable.latest ? event.alias == nil && isHighest : event.alias == followed.alias
-                {
+                if followed.alias == RefTable.latest ? event.alias == nil && isHighest : event.alias == followed.alias {
                     give(model)
                 }
             }

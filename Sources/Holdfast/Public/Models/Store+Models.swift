@@ -1,6 +1,6 @@
 internal import Primitives
 internal import NIOCore
-internal import ReplicaCore
+package import ReplicaCore
 
 /// How a push goes.
 public struct PushOptions: Sendable {
@@ -37,12 +37,10 @@ public struct PushOptions: Sendable {
     /// A version that this one resembles, such as the model that it was fine-tuned from. The other site then fetches
     /// only the differences. Nil takes the latest version of the same name. A wrong base costs only bytes.
     public var base: ModelReference?
-    /// Publishes a new version as retired, so that it is never `latest`.
-    package var isRetired = false
-    /// With `ifLatest`: the version keeps a name that it had elsewhere, so the checks of a new Hub commit do not apply.
-    package var isCopy = false
-    /// For a push of streams: as `Publication.needsListing`.
-    package var needsListing = false
+    /// Whether `latest` moves to a new version. Turn it off for a fix to an old line. That needs feature version 6.
+    public var movesLatest = true
+    /// What the publish does if it is no plain push. `ifLatest` is then about the ref that this moves.
+    package var placement: Placement?
     /// Whether a push of streams may only repair `version`. If that is gone, it fails with `preconditionFailed`.
     package var isRepair = false
     /// Makes the files this part, and no version. The result's `model` then only describes the files.
@@ -64,12 +62,17 @@ public struct PushOptions: Sendable {
         self.labels = labels
     }
 
+    var fullPlacement: Placement { placement ?? Placement(movesLatest: movesLatest) }
+
+    /// Whether it names a version, to which `latest` should move.
+    var isPlain: Bool { version != nil && movesLatest && placement == nil && !isRepair }
+
     /// The message and the labels, checked.
     func notes() throws(HoldfastError) -> VersionNotes {
         let notes = VersionNotes(message: message, labels: labels)
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
         // What a cluster has published once must come back from a backup or from the other site.
-        let wasPublished = isStored || isCopy || isRepair
+        let wasPublished = isStored || isRepair
         if !allowsCredentials, !wasPublished { try CredentialScan.check(message: message, labels: labels) }
         return notes
     }
@@ -112,7 +115,7 @@ extension Store {
         var baseWarnings: [PushWarning] = []
         var result: PushResult
         var plane = RoutedUploads(
-            store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired)
+            store: self, notes: notes, ifLatest: options.ifLatest, placement: options.fullPlacement)
         (plane.part, plane.note) = (options.part, options.note)
         plane.allowIncomplete = isStored ? nil : options.allowIncomplete
         do throws(HoldfastError) {
@@ -142,31 +145,23 @@ extension Store {
         // Only the leader compares the files with the latest version.
         let findings = wholeness.findings.isEmpty ? result.model.warningsIfIncomplete : wholeness.findings
         (result.wireBytes, result.warnings) = (plane.wire.bytes, findings + result.warnings + baseWarnings)
-        if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
+        if options.isPlain { result.warnings += await warningsIfNotLatest(result) }
         result.warnings += await warningsIfNotNewest(result, in: notes.labels[Part.label])
         return result
     }
 
-    /// Says so if a new version is not the one that readers get by the model's name alone. A version that got the next
-    /// number always is.
+    /// Says so if a repeated push has left `latest` at another version.
     func warningsIfNotLatest(_ result: PushResult) async -> [PushWarning] {
         let model = result.model
-        if result.isUnchanged, !model.isFetched, let ref = model.resolvable.ref {
-            let text = "A Hub client has made \(model.reference) for \(ref), so it never becomes the latest version. "
-            return [PushWarning(.notLatest, text + "To deploy these files, push them as another version.")]
-        }
-        guard !result.isUnchanged, !model.isPartial, model.resolvable.ref == nil else { return [] }
+        guard result.isUnchanged else { return [] }
         do throws(HoldfastError) {
-            let question = ModelLogQuestion(name: model.name, isNewestFirst: false, resolving: AliasTable.latest)
-            guard let latest = try await router.call(ModelLogRequests.log, question, deadline: deadline).resolved,
-                latest.version != model.version
-            else { return [] }
-            let reason =
-                model.isFetched && latest.isFetched
-                ? "it came from the upstream's main" : "'\(model.version)' sorts before '\(latest.version)'"
+            guard let latest = try await version(RefTable.latest, of: model.name), latest.version != model.version
+            else {
+                return []
+            }
             let text =
-                "\(latest.reference) stays the latest version, because \(reason). Readers get the new one only as "
-                + "\(model.reference)\(model.isFetched ? ", and Hub clients also by its name at the upstream" : "")."
+                "\(model.reference) had these files already, so \(latest.reference) stays the latest version. To change "
+                + "that, type: holdfast model alias set \(model.name) latest \(model.version)"
             return [PushWarning(.notLatest, text)]
         } catch {
             // A token may be allowed to push, and not to pull.

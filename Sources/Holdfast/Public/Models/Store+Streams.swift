@@ -50,8 +50,8 @@ extension Store {
         }
         var baseWarnings: [PushWarning] = []
         var plane = RoutedUploads(
-            store: self, notes: notes, ifLatest: options.ifLatest, isCopy: options.isCopy, isRetired: options.isRetired,
-            needsListing: options.needsListing, isRepair: options.isRepair)
+            store: self, notes: notes, ifLatest: options.ifLatest, placement: options.fullPlacement,
+            isRepair: options.isRepair)
         (plane.part, plane.note) = (options.part, options.note)
         plane.allowIncomplete = options.isStored || taken != nil ? nil : options.allowIncomplete
         var result = try await Pusher.push(
@@ -64,7 +64,7 @@ extension Store {
         (result.wireBytes, result.warnings) = (
             plane.wire.bytes, result.model.warningsIfIncomplete + result.warnings + baseWarnings
         )
-        if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
+        if options.isPlain { result.warnings += await warningsIfNotLatest(result) }
         result.warnings += await warningsIfNotNewest(result, in: notes.labels[Part.label])
         return result
     }

@@ -1,6 +1,6 @@
 internal import Primitives
 
-// Tags of Hub clients. A tag that is made again is a version of another name, with the tag in a label.
+// Tags of Hub clients up to feature version 5. A tag that is made again is a version of another name, with the tag in a label.
 //
 // Invariant, from feature version 5: a visible version's tag is not the name, alias or tag of any other visible version.
 // Pushes, undeletes and imports all check this, so two clients never get different files for the same tag.
@@ -13,7 +13,7 @@ extension Applier {
         if let refusal = try refusal(ofTaking: version.word, in: name, &group) { return refusal }
         guard featureVersion >= FeatureVersion.fifth, let tag = version.tag, tag != version.word, Names.isWord(tag)
         else { return nil }
-        if try aliases(of: name, &group)[tag] != nil { return .isAlias(name, tag) }
+        if try refs(of: name, &group)[tag] != nil { return .isAlias(name, tag) }
         if try model(name, tag, &group)?.record.isDeleted == false { return .isTag(name, tag, version: tag) }
         return try refusal(ofTaking: tag, in: name, &group)
     }

@@ -1,0 +1,158 @@
+// The ref `latest`. Its *line* has the versions to which somebody has moved it, the newest first, without those that a
+// rollback has left. A rollback and a deletion take it back along the line, and an undelete takes it forward again.
+extension Applier {
+    /// One version of the line.
+    private struct Stop {
+        var version: String
+        var isByHub = false
+        /// Whether only the order of release 0.3.0 puts it here. That order leaves deleted versions out.
+        var isOld = false
+    }
+
+    /// The version that `latest` names. Before the migration, the search gives up after `Limits.rangeBytesMax` of
+    /// versions, because no other write is applied meanwhile.
+    func latest(of name: String, in table: RefTable, _ group: inout ApplyGroup) throws(RowError) -> StoredVersion? {
+        guard table.since == nil else {
+            guard let version = table.latest.version else { return nil }
+            return try model(name, version, &group)
+        }
+        group.overlay.settle()
+        return try ModelReader.highest(of: name, bytesMax: Limits.rangeBytesMax, at: readPoint, rows: group.overlay)
+    }
+
+    /// Sets `latest`, or rolls it back.
+    mutating func changeLatest(_ change: AliasChange, in table: inout RefTable, _ group: inout ApplyGroup)
+        throws(RowError) -> Outcome
+    {
+        var asked = change
+        asked.alias = RefTable.latest
+        let (name, old) = (asked.name, table.latest)
+        if let refusal = try refusal(unless: asked, at: old.version, &group) { return .refused(refusal) }
+        var entry = ModelLogEntry(
+            kind: .aliasSet, revision: state.revision, time: group.time, alias: asked.alias, previous: old.version)
+        let word: String
+        if case .set(let version) = asked.step {
+            word = version
+        } else {
+            // As for an alias, no rollback returns to what a Hub commit has left behind.
+            let back = try firstStops(of: name, in: table, &group) { $0 == old.version }.served
+            guard let back, old.version != nil else { return .refused(.noEarlierVersion(name, asked.alias)) }
+            (entry.kind, word) = (.aliasRolledBack, back.version)
+        }
+        switch try version(word, for: asked, &group) {
+        case .failure(let refusal): return .refused(refusal)
+        case .success(let version): entry.version = version
+        }
+        (table.latest.version, table.latest.served) = (entry.version, entry.version)
+        guard table.latest != old else { return .alias(entry) }
+        begin(&group)
+        try write(table, of: name, &group)
+        try log(entry.kind, name, version: entry.version, alias: asked.alias, previous: old.version, &group)
+        entry.revision = commit(&group)
+        return .alias(entry)
+    }
+
+    /// Moves `latest` to a version that the revision at hand publishes.
+    mutating func moveLatest(
+        to version: String, in table: inout RefTable, of name: String, by cause: ModelChange.Cause,
+        _ group: inout ApplyGroup
+    ) throws(RowError) {
+        let old = table.latest
+        (table.latest.version, table.latest.served) = (version, cause == .hubCommit ? old.served : version)
+        try log(.aliasSet, name, version: version, alias: RefTable.latest, previous: old.version, by: cause, &group)
+    }
+
+    /// Takes `latest` back along its line if the revision at hand has deleted or retired its version.
+    mutating func withdrawLatest(
+        from gone: Set<String>, in table: inout RefTable, of name: String, _ group: inout ApplyGroup
+    ) throws(RowError) {
+        let old = table.latest
+        guard [old.version, old.served].contains(where: { $0.map(gone.contains) == true }) else { return }
+        let found = try firstStops(of: name, in: table, &group) { _ in
+            false
+        } from: {
+            $0 == old.version
+        }
+        try settleLatest(at: found, in: &table, of: name, by: .deletion, &group)
+    }
+
+    /// Takes `latest` forward again if the revision at hand has undeleted a version that it had left.
+    mutating func restoreLatest(
+        to returned: Set<String>, in table: inout RefTable, of name: String, _ group: inout ApplyGroup
+    ) throws(RowError) {
+        let old = table.latest
+        let found = try firstStops(of: name, in: table, &group) { _ in
+            false
+        } from: {
+            $0 == old.version || returned.contains($0)
+        }
+        if found.latest != nil { try settleLatest(at: found, in: &table, of: name, by: .undelete, &group) }
+    }
+
+    private mutating func settleLatest(
+        at found: (latest: Stop?, served: Stop?), in table: inout RefTable, of name: String,
+        by cause: ModelChange.Cause,
+        _ group: inout ApplyGroup
+    ) throws(RowError) {
+        let (old, new) = (table.latest.version, found.latest?.version)
+        (table.latest.version, table.latest.served) = (new, found.served?.version)
+        guard new != old else { return }
+        let kind: ModelLogEntry.Kind = new == nil ? .aliasDeleted : cause == .undelete ? .aliasSet : .aliasRolledBack
+        try log(kind, name, version: new, alias: RefTable.latest, previous: old, by: cause, &group)
+    }
+
+    /// The first visible version of the line, and the first that followers may serve.
+    ///
+    /// - Parameters:
+    ///   - isPassed: the versions that do not count. Unless `isStart` is given, the search begins at the first of them.
+    ///   - isStart: the version at which the search begins.
+    private func firstStops(
+        of name: String, in table: RefTable, _ group: inout ApplyGroup, passing isPassed: (String) -> Bool,
+        from isStart: ((String) -> Bool)? = nil
+    ) throws(RowError) -> (latest: Stop?, served: Stop?) {
+        var (found, hasBegun): ((latest: Stop?, served: Stop?), Bool) = ((nil, nil), false)
+        let revision = nextRevision
+        try walkLine(of: name, in: table, &group) { stop, group throws(RowError) in
+            hasBegun = hasBegun || stop.isOld || isStart?(stop.version) ?? isPassed(stop.version)
+            guard hasBegun, !isPassed(stop.version),
+                let record = try ModelReader.version(name, stop.version, at: revision, rows: group.overlay)?.record,
+                !record.isDeleted, !record.isRetired
+            else { return false }
+            found = (found.latest ?? stop, stop.isByHub ? nil : stop)
+            return !stop.isByHub
+        }
+        return found
+    }
+
+    /// Goes along the line, deleted versions included.
+    private func walkLine(
+        of name: String, in table: RefTable, _ group: inout ApplyGroup,
+        until isDone: (Stop, inout ApplyGroup) throws(RowError) -> Bool
+    ) throws(RowError) {
+        group.overlay.settle()
+        let since = table.since ?? 0
+        var place = ModelLog.Place?.some(.init(revision: .max))
+        // The targets of rollbacks whose moves are still to come. The last one comes first.
+        var targets: [String] = []
+        while let after = place, after.revision >= since {
+            let page = try ModelLog.entries(
+                of: name, after: after, .descending, limit: 64, at: readPoint, rows: group.overlay)
+            for entry in page.entries where entry.alias == RefTable.latest {
+                let cause = try ModelChange.read(of: name, in: entry.revision, rows: group.overlay)?.cause
+                guard let version = entry.version, cause != .deletion, cause != .undelete else { continue }
+                if entry.kind == .aliasRolledBack {
+                    targets.append(version)
+                    continue
+                }
+                if targets.last == version { targets.removeLast() }
+                if targets.isEmpty, try isDone(Stop(version: version, isByHub: cause == .hubCommit), &group) { return }
+            }
+            place = page.more ? page.entries.last?.place : nil
+        }
+        let last = targets.first ?? table.latest.inherited
+        if let last, try isDone(Stop(version: last), &group) { return }
+        try walkOldLine(of: name, migratedAt: since, behind: last, &group) { version, group throws(RowError) in
+            try isDone(Stop(version: version, isOld: true), &group)
+        }
+    }
+}

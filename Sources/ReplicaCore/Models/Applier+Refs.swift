@@ -1,0 +1,243 @@
+// Aliases and tags. The numbers refer to the invariants of `RefTable`.
+extension Applier {
+    mutating func change(_ asked: AliasChange, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+        var table = try refs(of: asked.name, &group)
+        let old = table[asked.alias]
+        if asked.needsRefs, table.since == nil { return .refused(.refsWait) }
+        let meansLatest = asked.alias == RefTable.main && asked.step == .rollBack && old == nil && table.since != nil
+        if asked.alias == RefTable.latest || meansLatest { return try changeLatest(asked, in: &table, &group) }
+        if let refusal = try refusal(ofTouchingNext: asked, &group) { return .refused(refusal) }
+        if let outcome = try rollBackRollout(asked, in: &table, &group) { return outcome }
+        if let refusal = try refusal(of: asked, in: table, &group) { return .refused(refusal) }
+        var entry = ModelLogEntry(
+            kind: .aliasDeleted, revision: state.revision, time: group.time, alias: asked.alias, previous: old?.version)
+        var target: String?
+        switch asked.step {
+        case .set(let version), .tag(let version): (entry.kind, target) = (.aliasSet, version)
+        case .rollBack: (entry.kind, target) = (.aliasRolledBack, old?.earlier.last)
+        case .delete: break
+        }
+        var new: RefTable.Ref?
+        if let target {
+            switch try version(target, for: asked, &group) {
+            case .failure(let refusal): return .refused(refusal)
+            case .success(let version):
+                (entry.version, new) = (
+                    version, old ?? .init(name: asked.alias, version: version, isTag: asked.makesTag)
+                )
+                if asked.step == .rollBack {
+                    new = RefTable.Ref(name: asked.alias, version: version, earlier: old?.earlier.dropLast() ?? [])
+                } else if old != nil {
+                    new?.move(to: version)
+                }
+            }
+        }
+        let moves = entry.version != entry.previous || old?.isByHub == true
+        // Even a command that leaves the alias where it is ends a rollout, which would move it afterwards.
+        let rollout = try rollout(asked.name, asked.alias, &group)
+        guard moves || rollout?.progress.state.isActive == true else { return .alias(entry) }
+        if moves { table[asked.alias] = new }
+        begin(&group)
+        if let rollout { try supersede(rollout, in: &table, &group) }
+        try write(table, of: asked.name, &group)
+        if moves {
+            try log(entry.kind, asked.name, version: entry.version, alias: asked.alias, previous: old?.version, &group)
+        }
+        entry.revision = commit(&group)
+        return .alias(entry)
+    }
+
+    /// The version that a word means, if the ref may name it. Keeps (2).
+    func version(_ word: String, for asked: AliasChange, _ group: inout ApplyGroup) throws(RowError)
+        -> Result<String, Refusal>
+    {
+        guard let model = try find(asked.name, word, &group) else { return .failure(.noVersion(asked.name, word)) }
+        guard !model.record.isDeleted else {
+            return .failure(
+                Refusal(
+                    .notFound,
+                    "\(asked.name)@\(word) is deleted, so \(asked.alias) cannot name it. Choose another version "
+                        + "with: holdfast model alias set \(asked.name) \(asked.alias) VERSION"))
+        }
+        if let refusal = try breach(of: model, as: asked.alias, &group) { return .failure(refusal) }
+        guard featureVersion >= FeatureVersion.sixth else { return .success(model.version) }
+        guard model.origin.kind != .cache else { return .failure(.noVersion(asked.name, word)) }
+        if !asked.allowsIncomplete, !asked.makesTag,
+            let finding = model.record.notes.labels[VersionNotes.incompleteLabel]
+        {
+            return .failure(.isIncomplete(model.name, model.version, finding))
+        }
+        return .success(model.version)
+    }
+
+    /// Refuses a change whose condition is false for a ref that names this version.
+    func refusal(unless asked: AliasChange, at now: String?, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+        let holds: Bool
+        switch asked.condition {
+        case .always: holds = true
+        case .absent: holds = now == nil
+        case .names(let word): holds = try (find(asked.name, word, &group)?.version ?? word) == now
+        }
+        return holds ? nil : .hasMoved(asked.name, asked.alias, to: now)
+    }
+
+    /// Why the ref cannot take this step now, if so.
+    func refusal(
+        of asked: AliasChange, in table: RefTable, _ group: inout ApplyGroup
+    ) throws(RowError) -> Refusal? {
+        let old = table[asked.alias]
+        let label = "\(asked.name)@\(asked.alias)"
+        let list = "List the aliases with: holdfast model alias list \(asked.name)"
+        if let refusal = try refusal(unless: asked, at: old?.version, &group) { return refusal }
+        if let old {
+            if asked.makesTag || old.isTag, asked.step != .delete {
+                return Refusal(
+                    .alreadyExists,
+                    "\(label) is \(old.isTag ? "a tag, which never moves" : "an alias"). Choose another name, or "
+                        + "delete it first: holdfast model alias delete \(asked.name) \(asked.alias)")
+            }
+            return asked.step == .rollBack && old.earlier.isEmpty ? .noEarlierVersion(asked.name, asked.alias) : nil
+        }
+        if asked.step == .rollBack || asked.step == .delete {
+            return Refusal(.notFound, "There is no alias \(label). \(list)")
+        }
+        // Keeps (1) and (3).
+        guard table.hasRoom(forTag: asked.makesTag) else {
+            let most = asked.makesTag ? "\(Limits.tagsMax) tags" : "\(Limits.aliasesMax) aliases"
+            return Refusal(.resourceExhausted, "A model can have \(most) at most. \(list)")
+        }
+        if let taken = try model(asked.name, asked.alias, &group),
+            !(asked.makesTag && taken.record.isDeleted && taken.oldTag != nil)
+        {
+            return Refusal(.alreadyExists, "\(label) is a version. Choose another name for the alias.")
+        }
+        return table.since == nil ? try refusal(ofTaking: asked.alias, in: asked.name, &group) : nil
+    }
+
+    /// The refs that a model has now. A command that changes the model must `write` them, which ends its migration.
+    func refs(of name: String, _ group: inout ApplyGroup) throws(RowError) -> RefTable {
+        group.overlay.settle()
+        let table = try ModelReader.refs(of: name, at: state.revision, rows: group.overlay)
+        return table.since == nil && hasRefs ? try migrated(table, of: name, &group) : table
+    }
+
+    /// Deletes the aliases and tags of these versions in the revision that is being made. Returns whether there were any.
+    mutating func dropRefs(
+        naming versions: Set<String>, from table: inout RefTable, of name: String, _ group: inout ApplyGroup
+    ) throws(RowError) -> Bool {
+        let dropped = table.refs.filter { versions.contains($0.version) }
+        for ref in dropped {
+            table[ref.name] = nil
+            if let rollout = try rollout(name, ref.name, &group) { try supersede(rollout, in: &table, &group) }
+            // A migrated tag has the name of its version, and so would their entries.
+            guard ref.name != ref.version else { continue }
+            try log(.aliasDeleted, name, version: nil, alias: ref.name, previous: ref.version, by: .deletion, &group)
+        }
+        if table.since != nil { table.dropped = (table.dropped + dropped).suffix(Limits.tagsMax + Limits.aliasesMax) }
+        return !dropped.isEmpty
+    }
+
+    /// Brings back the refs that were deleted with these versions, unless somebody has used their names since.
+    ///
+    /// The sender must be allowed to set each of them, and the policies of today apply.
+    mutating func restoreRefs(
+        of versions: [StoredVersion], in table: inout RefTable, _ group: inout ApplyGroup
+    ) throws(RowError) {
+        for version in versions {
+            let name = version.name
+            for ref in table.dropped where ref.version == version.version && table[ref.name] == nil {
+                let asked = AliasChange(name: name, alias: ref.name, ref.isTag ? .tag(ref.version) : .set(ref.version))
+                let other = ref.name == ref.version ? nil : try model(name, ref.name, &group)
+                guard other?.record.isDeleted != false, table.hasRoom(forTag: ref.isTag),
+                    ref.name == ref.version || refusal(of: asked.access, group) == nil,
+                    try breach(of: version, as: ref.name, &group) == nil
+                else { continue }
+                table[ref.name] = ref
+                guard ref.name != ref.version else { continue }
+                try log(.aliasSet, name, version: ref.version, alias: ref.name, by: .undelete, &group)
+            }
+        }
+    }
+
+    /// The version that has this name or this ref.
+    func find(_ name: String, _ word: String, _ group: inout ApplyGroup) throws(RowError) -> StoredVersion? {
+        let table = try refs(of: name, &group)
+        // The early release allowed a version that is called `latest`.
+        if let found = try model(name, table[word]?.version ?? word, &group) { return found }
+        guard word == RefTable.latest || word == RefTable.main && table.since != nil else { return nil }
+        return try latest(of: name, in: table, &group)
+    }
+
+    /// Adds an entry to a model's history in the revision that is being made.
+    ///
+    /// - Parameter cause: counts for the first entry of the revision. Nil records no author.
+    mutating func log(
+        _ kind: ModelLogEntry.Kind, _ name: String, version: String?, alias: String? = nil, previous: String? = nil,
+        by cause: ModelChange.Cause? = .command, _ group: inout ApplyGroup
+    ) throws(RowError) {
+        let entry = ModelLogEntry(
+            kind: kind, revision: nextRevision, time: group.time, version: version, alias: alias, previous: previous)
+        try put(ModelLog.key(name, entry.place), entry.encoded()[...], lease: 0, in: .system, &group)
+        let key = ModelChange.key(name, nextRevision)
+        if hasRefs, let cause, try !current(RowKey.versions(of: key, in: .system), group).isLive {
+            try put(key, ModelChange(cause: cause, author: author(group)).encoded()[...], lease: 0, in: .system, &group)
+        }
+        // The push or the deletion speaks for such a move.
+        guard alias != RefTable.latest || cause == .command else { return }
+        group.effects.actions.append(AuditAction(entry, of: name))
+        group.output.modelLog.append((name, entry))
+    }
+
+    /// What a model's history calls the sender of the command at hand.
+    func author(_ group: borrowing ApplyGroup) -> String {
+        group.sender.token.flatMap { access[$0]?.name } ?? (group.sender.who == .owner ? "owner" : "cluster")
+    }
+
+    mutating func write(_ table: RefTable, of name: String, _ group: inout ApplyGroup) throws(RowError) {
+        try put(RefTable.key(of: name), table.encoded()[...], lease: 0, in: .system, &group)
+    }
+}
+
+extension Refusal {
+    /// The model has no such version or alias; with nil, it has no version at all.
+    package static func noVersion(_ name: String, _ version: String?) -> Refusal {
+        Refusal(
+            .notFound,
+            "There is no model \(name)\(version.map { "@\($0)" } ?? ""). List the models with: holdfast model list")
+    }
+
+    /// A condition on a ref does not hold.
+    static func hasMoved(_ name: String, _ ref: String, to version: String?) -> Refusal {
+        Refusal(
+            .preconditionFailed,
+            "\(name)@\(ref) \(version.map { "names version \($0)" } ?? "does not exist"), so nothing was changed. See "
+                + "what happened with: holdfast model log \(name)")
+    }
+
+    static func noEarlierVersion(_ name: String, _ ref: String) -> Refusal {
+        Refusal(
+            .preconditionFailed,
+            "\(name)@\(ref) has no earlier version to go back to. Choose one with: holdfast model alias set "
+                + "\(name) \(ref) VERSION")
+    }
+
+    /// A new version cannot have the name of an alias.
+    package static func isAlias(_ name: String, _ version: String) -> Refusal {
+        Refusal(.alreadyExists, "\(name)@\(version) is an alias. Choose another name for the version, or leave it out.")
+    }
+
+    /// Nothing deploys an incomplete version unasked.
+    package static func isIncomplete(_ name: String, _ version: String, _ finding: String) -> Refusal {
+        Refusal(
+            .invalidArgument,
+            "\(name)@\(version) is incomplete, and may not load. \(finding) Choose another version, or add "
+                + "--allow-incomplete.")
+    }
+
+    /// A version never changes.
+    package static func hasOtherContent(_ name: String, _ version: String) -> Refusal {
+        Refusal(
+            .alreadyExists,
+            "\(name)@\(version) exists with other content. Choose another name for the version, or leave it out.")
+    }
+}

@@ -1,0 +1,147 @@
+internal import Primitives
+
+// Up to feature version 5, `latest` was the highest version, and labels made some versions tags, commits of branches or
+// fetched files. This file reads such a model, and migrates it.
+//
+// A model is migrated in the revision of its first change, by storing format 2 of its `RefTable`. So the migration
+// reaches the standby and the archive with that change, and a rewind or a restore takes both back together.
+extension Applier {
+    /// As `ReplicatedState.hasRefs`.
+    var hasRefs: Bool { featureVersion >= FeatureVersion.sixth && !(awaitsOtherSite && site.peer != nil) }
+
+    /// Puts off the migration until the other site, if there is one, can follow it.
+    mutating func awaitOtherSite(_ group: inout ApplyGroup) {
+        guard site.peer != nil else { return }
+        awaitsOtherSite = true
+        group.overlay.put(RowKey.awaitsOtherSite, [1])
+    }
+
+    mutating func beginRefs(_ group: inout ApplyGroup) {
+        guard awaitsOtherSite else { return }
+        awaitsOtherSite = false
+        group.overlay.delete(RowKey.awaitsOtherSite)
+    }
+
+    /// The table in which every name means what it means now.
+    func migrated(_ old: RefTable, of name: String, _ group: inout ApplyGroup) throws(RowError) -> RefTable {
+        var table = old
+        let latest = try ModelReader.highest(of: name, bytesMax: .max, at: readPoint, rows: group.overlay)?.version
+        table.since = nextRevision
+        table.latest = RefTable.Latest(version: latest, served: latest, inherited: latest)
+        let all = try ModelReader.versions(of: name, at: readPoint, rows: group.overlay)
+        let visible = all.filter { !$0.record.isDeleted }
+        let words = Set(visible.map(\.version))
+        // As in release 0.3.0, a version's own name comes first, and then the last version with that tag.
+        table.add(
+            visible.reversed().compactMap { version in
+                guard let tag = version.oldTag, tag == version.version || !words.contains(tag) else { return nil }
+                return RefTable.Ref(name: tag, version: version.version, isTag: true)
+            })
+        table.dropped = all.filter { $0.record.state == .deleted }.sorted { $0.modRevision < $1.modRevision }
+            .compactMap { version in version.oldTag.map { .init(name: $0, version: version.version, isTag: true) } }
+            .suffix(Limits.tagsMax)
+        return table
+    }
+
+    /// Goes through the visible versions from before the migration, in the order in which `latest` went back to them.
+    ///
+    /// - Parameters:
+    ///   - last: the place to go on behind, if it is one of them.
+    ///   - isDone: ends the walk.
+    func walkOldLine(
+        of name: String, migratedAt since: UInt64, behind last: String?, _ group: inout ApplyGroup,
+        until isDone: (String, inout ApplyGroup) throws(RowError) -> Bool
+    ) throws(RowError) {
+        group.overlay.settle()
+        var point = readPoint
+        point.revision = nextRevision
+        let all = try ModelReader.versions(of: name, at: point, rows: group.overlay)
+        var old = all.filter { $0.publishedRevision < since }.map(\.resolvable)
+        if let from = old.first(where: { $0.word == last }) {
+            old.removeAll { other in
+                guard other.fetched == nil else { return other.word == from.word }
+                return from.fetched != nil || !ModelName.precedes(other.word, from.word)
+            }
+        }
+        while let next = Resolver.latest(among: old, precedes: ModelName.precedes), try !isDone(old[next].word, &group)
+        {
+            old.remove(at: next)
+        }
+    }
+}
+
+extension ModelReader {
+    /// What `Resolver.latest` names; nil if there is no such version, or if `bytesMax` of versions do not show which.
+    static func highest<Rows: RowReader & ~Copyable>(
+        of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> StoredVersion? {
+        let features = try featureVersion(rows: rows)
+        let order = VersionOrder(featureVersion: features)
+        // Whole numbers rank above all others, and so do their keys: usually the first one found is the answer.
+        for limit: UInt64 in [1, 64, 0] {
+            let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
+            let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
+            let own = try page.kvs.map(model).filter { $0.name == name }
+            // Commands resolve `latest`, so a member ignores what the others may not know.
+            let known = own.map { version in
+                var known = version.resolvable
+                if features < FeatureVersion.fourth { (known.fetched, known.isRetired) = (nil, false) }
+                if features < FeatureVersion.fifth {
+                    (known.ref, known.isDeleted) = (nil, known.isDeleted || known.isRetired)
+                    known.fetched?.rankOnMain = nil
+                }
+                if features < FeatureVersion.fifth, known.fetched?.isPartial == true {
+                    (known.fetched, known.isDeleted) = (nil, true)
+                }
+                return known
+            }
+            let highest = Resolver.latest(among: known, precedes: order.precedes).map { own[$0] }
+            if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
+        }
+        return nil
+    }
+}
+
+extension VersionOrigin {
+    /// What the labels of a version in format 1 say.
+    package init(name: String, version: String, labels: [String: String], isRetired: Bool) {
+        if let fetched = FetchedVersion(name: name, version: version, labels: labels) {
+            self.init(fetched.isPartial ? .cache : .upstream, commit: fetched.commit)
+            return
+        }
+        self.init(
+            labels[Resolver.refLabel] == nil ? .push : .branch, author: labels[Resolver.authorLabel] ?? "",
+            parent: labels[Resolver.parentLabel].map { Names.isWord($0) ? $0 : "" })
+        movedLatest = kind == .push && !isRetired
+    }
+}
+
+extension Placement {
+    /// What a publish without a placement means. It comes from a client of release 0.3.0, or was proposed just before the
+    /// migration began.
+    ///
+    /// - Parameter time: set for a version that comes back from a bucket.
+    init(ofOld wanted: Publication, as version: String, firstAt time: UInt64?) {
+        let origin = VersionOrigin(
+            name: wanted.name, version: version, labels: wanted.notes.labels, isRetired: wanted.marks.isRetired)
+        if time != nil {
+            self.init(importing: origin, publishedAt: time)
+        } else {
+            self.init(adding: origin)
+            if origin.movedLatest { ref = RefTable.latest }
+        }
+    }
+}
+
+extension StoredVersion {
+    /// The tag as which a Hub client has published it, up to feature version 5.
+    package var oldTag: String? { record.origin == nil ? resolvable.tag.flatMap { Names.isWord($0) ? $0 : nil } : nil }
+}
+
+extension Refusal {
+    /// The refusal of what needs `ReplicatedState.hasRefs`. A new cluster gets there within a moment, so callers try again.
+    package static let refsWait = Refusal(
+        .unavailable,
+        "This needs feature version 6 at both sites, so nothing was changed. Upgrade all nodes first: holdfast cluster status"
+    )
+}
