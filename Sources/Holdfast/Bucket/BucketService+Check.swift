@@ -131,7 +131,7 @@ extension BucketService {
                     let revision = max(version.modRevision, 1)
                     let change = try Trail.records(after: revision - 1, through: revision, rows: rows).first
                     return try change.map { try $0.content().provenance?.sender.sender.isMember == false } ?? true
-                }.map(\.fullName).sorted()
+                }.shownNames.sorted()
             }
         }
     }
@@ -192,8 +192,8 @@ extension BucketService {
         var failures =
             (lag ?? []) + waiting.map { "\($0) is NOT erased. The second site does not have its deletion yet." }
         var findings: [String] = []
-        let sharing = Set(swept.versions.values.filter(\.hasKeptChunks).map(\.stored.fullName))
-        let partial = Set(swept.versions.values.filter(\.isPartial).map(\.stored.fullName))
+        let sharing = Set(swept.versions.values.filter(\.hasKeptChunks).map(\.stored.shownName))
+        let partial = Set(swept.versions.values.filter(\.isPartial).map(\.stored.shownName))
         for version in purge.versions where version.isChosen {
             let backups = version.backups.joined(separator: ", ")
             if let reason = version.staysBecause {
@@ -218,7 +218,7 @@ extension BucketService {
             )
         }
         let undone = swept.versions.values.filter { $0.isFreedHere && !$0.isDeleted && !$0.isChosen }
-        failures += undone.map(\.stored.fullName).sorted().map {
+        failures += undone.filter { $0.stored.origin.kind != .cache }.map(\.stored.fullName).sorted().map {
             "\($0) is NOT erased, because another owner may have undone its deletion. Remove it with: "
                 + "holdfast bucket purge \($0)"
         }
@@ -252,7 +252,7 @@ extension BucketService {
             let meant = Set(swept.versions.values.filter(\.isChosen).map(\.stored.name))
             let near = left.filter { meant.contains($0.name) }
             findings.append(
-                "\(near.isEmpty ? "" : "WARNING: ")NOT erased: \(SiteService.list((near.isEmpty ? left : near).map(\.fullName).sorted())). "
+                "\(near.isEmpty ? "" : "WARNING: ")NOT erased: \(SiteService.list((near.isEmpty ? left : near).shownNames.sorted())). "
                     + "Somebody deleted them without --now, or a former owner did. Remove them with: holdfast bucket purge"
             )
         }
@@ -262,7 +262,8 @@ extension BucketService {
                 "WARNING: The other site may have erased \(SiteService.list(missed)) while this site was away. "
                     + "To erase them here too, type: holdfast bucket purge")
         }
-        for name in swept.versions.values.filter({ $0.isOrphaned && !$0.isChosen }).map(\.stored.fullName).sorted() {
+        let orphans = swept.versions.values.filter { $0.isOrphaned && !$0.isChosen && $0.stored.origin.kind != .cache }
+        for name in orphans.map(\.stored.fullName).sorted() {
             findings.append(
                 "A failover has left the orphan \(name), which is NOT erased. If no site will replay it, drop it. Then "
                     + "type: holdfast bucket purge \(name)")

@@ -83,7 +83,8 @@ extension BucketService {
         let failed = outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) }
         return BucketImport(
             imported: outcome.imported, present: outcome.present, deleted: outcome.deleted,
-            passedOver: outcome.passedOver, failed: failed, holdTrouble: state.withLock { $0.importHoldFailure })
+            passedOver: outcome.passedOver, failed: failed, holdTrouble: state.withLock { $0.importHoldFailure },
+            newLatest: outcome.newLatest, notLatest: outcome.notLatest, withoutLatest: outcome.withoutLatest)
     }
 
     func sweep(_ wish: BucketSweep, _ record: BucketRecord) async throws(HoldfastError) -> BucketSweep {
@@ -110,7 +111,7 @@ extension BucketPurge {
 
     init(_ sweep: BucketSweep) {
         let holds = sweep.holders.sorted().map(BucketHold.label)
-        let versions = sweep.versions.values.map { version in
+        let all = sweep.versions.values.map { version -> (shown: Version, isCached: Bool) in
             let reason: String? =
                 if version.isAmbiguous {
                     "Another version has its name too. To purge this one, which \(version.isOrphaned ? "is" : "is not") an "
@@ -136,11 +137,25 @@ extension BucketPurge {
                     version.obstacles.contains(.shared)
                         ? "It shares chunks with a version that only the bucket has." : nil
                 }
-            return Version(
-                name: version.stored.fullName, isChosen: version.isChosen, bytes: version.bytes,
+            let shown = Version(
+                name: version.stored.shownName, isChosen: version.isChosen, bytes: version.bytes,
                 losesObjects: version.losesObjects, backups: version.losesObjects ? version.backups : [],
                 staysBecause: reason)
+            return (shown, version.stored.origin.kind == .cache)
         }
+        // The entries of a model's cache that have the same fate share one line.
+        var cached: [[String]: Version] = [:]
+        for (entry, isCached) in all where isCached {
+            let fate = [entry.name, "\(entry.isChosen)", entry.staysBecause ?? ""]
+            var sum = entry
+            if let other = cached[fate] {
+                sum.bytes += other.bytes
+                sum.losesObjects = entry.losesObjects == true || other.losesObjects == true
+                sum.backups = Set(entry.backups + other.backups).sorted()
+            }
+            cached[fate] = sum
+        }
+        let versions = all.filter { !$0.isCached }.map(\.shown) + Array(cached.values)
         self.init(
             versions: versions.sorted { $0.name < $1.name }, objects: sweep.objects, bytes: sweep.bytes,
             heldObjects: sweep.heldObjects, holds: holds)

@@ -1,4 +1,3 @@
-internal import Primitives
 internal import ArgumentParser
 internal import Holdfast
 
@@ -71,7 +70,8 @@ extension BucketCommand {
             abstract: "Recover versions from a bucket, without the old nodes or backups.",
             discussion: """
                 The command attaches the bucket read-only, and downloads no weights. It skips a deleted version unless \
-                you name it in full. The exit status is 1 if a version cannot be recovered.
+                you name it in full. It moves 'latest' only in a model that has none. The exit status is 1 if a \
+                version cannot be recovered.
 
                 Example:
                   holdfast bucket import s3://models/cluster-1 --key bucket.key
@@ -90,7 +90,7 @@ extension BucketCommand {
 
         func run() async throws {
             let (location, names) = (try BucketCommand.location(url, key: key), try BucketCommand.names(models))
-            let (found, status, stored) = try await global.withStore(showing: "bucket import") { store, _ in
+            let (found, status, known) = try await global.withStore(showing: "bucket import") { store, _ in
                 let former = try await store.bucketStatus()?.url
                 let setup = try await store.attachBucket(location)
                 if let former, former != setup.url {
@@ -98,7 +98,7 @@ extension BucketCommand {
                     for finding in setup.findings { StandardError.text(finding) }
                 }
                 let found = try await store.importFromBucket(names, history: history)
-                return (found, try await store.bucketStatus(), await Self.visibleVersions(in: store))
+                return (found, try await store.bucketStatus(), await Self.modelNames(in: store))
             }
             if global.json {
                 StandardOutput.json(found)
@@ -109,10 +109,11 @@ extension BucketCommand {
                         "Skipped \($0): the bucket's owner has deleted it, or a failover has undone it."
                     }
                 lines += found.passedOver.map { "Skipped \($0) of another history." }
+                lines += Self.linesAboutLatest(found)
                 lines += found.failed.map { "FAILED: \($0.name): \($0.reason)" }
                 lines += [
                     "\(Report.count(found.imported.count, "version")) came back, and the cluster had \(found.present.count) already.",
-                    "The bucket has no aliases, policies, quotas, keys, tokens or audit trail, and no version that was "
+                    "The bucket has no aliases, tags, policies, quotas, keys, tokens or audit trail, and no version that was "
                         + "still waiting for it.",
                 ]
                 if !found.present.isEmpty {
@@ -136,81 +137,50 @@ extension BucketCommand {
                     "WARNING: The import began without a hold, so the owner may have deleted some of these versions. "
                         + "\(trouble) See: holdfast bucket check")
             }
-            let versions = stored.filter { !$0.isDeleted && !$0.isPartial }
-            Self.warnOfMixedFetches(among: stored, imported: Set(found.imported))
-            Self.warnOfNewLatest(among: versions, imported: Set(found.imported))
-            Self.warnOfOtherMain(among: versions, imported: Set(found.imported))
-            Self.warnOfOtherNames(among: versions, found)
+            if let known { Self.warnOfOtherNames(among: known, found) }
             if !found.failed.isEmpty { throw ExitCode(ExitStatus.failed) }
         }
 
         /// A failure must not cost the import's report. A token may be allowed to import, and not to pull.
-        private static func visibleVersions(in store: Store) async -> [ModelVersion] {
+        private static func modelNames(in store: Store) async -> Set<String>? {
             do throws(HoldfastError) {
-                return try await store.withListings(of: nil, .linearizable)
+                return Set(try await store.models().map(\.name))
             } catch {
-                StandardError.text("WARNING: The import may have changed which versions are latest. \(error.message)")
-                return []
+                StandardError.text("WARNING: The import has not compared the names of the models. \(error.message)")
+                return nil
             }
         }
 
-        /// Only names decide what is `latest`, and those of two histories say nothing about which is newer.
-        private static func warnOfNewLatest(among all: [ModelVersion], imported: Set<String>) {
-            for (_, versions) in Dictionary(grouping: all, by: \.name).sorted(by: { $0.key < $1.key }) {
-                guard let former = versions.filter({ !imported.contains("\($0.reference)") }).latest, !former.isFetched,
-                    let latest = versions.latest, latest.root != former.root
-                else { continue }
-                StandardError.text(
-                    "WARNING: The latest version is now the imported \(latest.reference), and no longer "
-                        + "\(former.reference). To undo that, retire each imported version with a higher name. See: "
-                        + "holdfast model list \(latest.name)")
+        private static func linesAboutLatest(_ found: BucketImport) -> [String] {
+            var lines = (found.newLatest ?? []).map { "\($0) is now the latest version." }
+            for reference in found.notLatest ?? [] {
+                let name = reference.prefix { $0 != "@" }
+                lines.append(
+                    "\(name) keeps its latest version. To change that, type: holdfast model alias set \(name) latest "
+                        + "\(reference.dropFirst(name.count + 1))")
             }
+            for name in found.withoutLatest ?? [] {
+                lines.append(
+                    "\(name) has no latest version. Choose one with: holdfast model alias set \(name) latest VERSION")
+            }
+            return lines
         }
 
-        /// A fetch that finds no new commit leaves no trace, so nothing tells which cluster saw the upstream last.
-        private static func warnOfMixedFetches(among all: [ModelVersion], imported: Set<String>) {
-            let changed = Set(imported.map { String($0.prefix { $0 != "@" }) })
-            for (name, versions) in Dictionary(grouping: all, by: \.name).sorted(by: { $0.key < $1.key }) {
-                guard changed.contains(name), versions.latest?.isFetched != false,
-                    versions.contains(where: { $0.fetched != nil && !imported.contains("\($0.reference)") })
-                else { continue }
-                StandardError.text(
-                    "WARNING: This cluster had fetched \(name) too, so its branches may now be at old commits. Its "
-                        + "latest version is \(versions.latest?.version ?? "none"). Import each branch that you use "
-                        + "from the upstream again.")
-            }
-        }
-
-        /// Names the models that an imported name hides, and the deleted ones that this cluster does not know as pushed.
-        private static func warnOfOtherNames(among all: [ModelVersion], _ found: BucketImport) {
+        /// Names the models that an imported name hides, and the deleted ones that this cluster does not know.
+        private static func warnOfOtherNames(among names: Set<String>, _ found: BucketImport) {
             func model(_ reference: String) -> String { String(reference.prefix { $0 != "@" }) }
-            let spellings = Dictionary(grouping: Set(all.map(\.name)).sorted()) { $0.lowercased() }
+            let spellings = Dictionary(grouping: names.sorted()) { $0.lowercased() }
             for name in Set(found.imported.map(model)).sorted() {
                 guard let twin = spellings[name.lowercased()]?.first(where: { $0 != name }) else { continue }
                 StandardError.text(
                     "WARNING: The imported \(name) differs from \(twin) only in letter case, so readers of one may "
                         + "now get the other. Keep one, and copy the other to a new name.")
             }
-            let fetched = found.deleted.filter { $0.contains("@" + FetchedVersion.partialPrefix) }.map(model)
-            let gone = Set(found.deleted.map(model)).subtracting(fetched).filter { spellings[$0.lowercased()] == nil }
+            let gone = Set(found.deleted.map(model)).filter { spellings[$0.lowercased()] == nil }
             guard !gone.isEmpty else { return }
             StandardError.text(
                 "Note: No version came back of \(gone.sorted().joined(separator: ", ")). A gateway may now fetch a "
                     + "stranger's model of such a name, unless its --upstream-allow leaves the name out.")
-        }
-
-        /// A commit to an alias `main` never becomes `latest`, and the bucket has no aliases.
-        private static func warnOfOtherMain(among all: [ModelVersion], imported: Set<String>) {
-            for (name, versions) in Dictionary(grouping: all, by: \.name).sorted(by: { $0.key < $1.key }) {
-                guard !versions.contains(where: { ($0.aliases + [$0.version]).contains(Resolver.main) }),
-                    let last = versions.last(where: { $0.resolvable.ref == Resolver.branchPrefix + Resolver.main }),
-                    imported.contains("\(last.reference)"), let latest = versions.latest, latest.root != last.root
-                else { continue }
-                StandardError.text(
-                    "WARNING: Hub clients now get \(latest.reference) as main, but main was an alias, and its last commit "
-                        + "was \(last.reference). To go back to that commit, use: "
-                        + "holdfast model alias set \(name) main \(last.version)")
-            }
         }
     }
 

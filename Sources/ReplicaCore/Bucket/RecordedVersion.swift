@@ -104,6 +104,9 @@ extension StoredVersion {
     /// `NAME@VERSION`.
     package var fullName: String { "\(name)@\(version)" }
 
+    /// What a report about the bucket calls it. All entries of a model's cache have one name.
+    package var shownName: String { origin.kind == .cache ? "\(name) (cached files)" : fullName }
+
     /// Tells it from another version with its name.
     package var contentID: UInt64 { record.root.word0 }
 
@@ -113,12 +116,13 @@ extension StoredVersion {
     /// Whether a list of `NAME` and `NAME@VERSION` has it.
     func isAmong(_ names: [String]) -> Bool { names.contains(name) || names.contains(fullName) }
 
-    /// Whether a record shows an undelete, a retirement or a rejoin that may have followed this version's deletion.
+    /// Whether a record shows an undelete, a return, a retirement or a rejoin that may have followed this version's deletion.
     func mayBeUndeleted(by old: RecordedVersion, in rows: borrowing some RowReader & ~Copyable) throws -> Bool {
         let (recorded, hasChanged) = (old.version, old.version.record.state == .undeleted)
-        guard recorded.record.upload == record.upload, hasChanged || old.leap > recorded.modRevision else {
-            return false
+        guard recorded.record.upload == record.upload else {
+            return recorded.record.returnedAt > modRevision && recorded.modTime > modTime
         }
+        guard hasChanged || old.leap > recorded.modRevision else { return false }
         guard let deletion = try lastDeletion(in: rows), deletion.revision > old.revision else { return true }
         guard hasChanged else { return false }
         // A clone's revisions say nothing about the order. A clock can only make the record stay.
@@ -151,6 +155,14 @@ extension StoredVersion {
         guard let row = try rows.get(RowKey.feed(modRevision)) else { return .freed }
         let sender = Provenance(inRecord: try FeedRecord(decoding: row).provenance)?.sender.sender
         return sender?.isMember == false ? .erased : .freed
+    }
+}
+
+extension [StoredVersion] {
+    /// Each `shownName` once, in the order of the versions.
+    package var shownNames: [String] {
+        var seen: Set<String> = []
+        return map(\.shownName).filter { seen.insert($0).inserted }
     }
 }
 

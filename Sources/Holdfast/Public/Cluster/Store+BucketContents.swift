@@ -24,7 +24,7 @@ public struct BucketPurge: Codable, Sendable, Hashable {
 
     /// A version that the bucket has, and the cluster does not keep.
     public struct Version: Codable, Sendable, Hashable {
-        /// `NAME@VERSION`.
+        /// `NAME@VERSION`, or `NAME (cached files)` for files that the mirror has kept.
         public var name: String
         /// Whether the purge is meant to remove it.
         public var isChosen: Bool
@@ -83,6 +83,12 @@ public struct BucketImport: Codable, Sendable, Hashable {
     public var failed: [Failure]
     /// Why the hold failed when the import began, or nil. Without a hold, the owner may delete imported versions.
     public var holdTrouble: String?
+    /// The versions that have become `latest`, because their models had none.
+    public var newLatest: [String]?
+    /// The imported versions that were the source's `latest`, and whose models keep another one here.
+    public var notLatest: [String]?
+    /// The names of the models that have got versions, and still have no `latest`.
+    public var withoutLatest: [String]?
 }
 
 extension Store {
@@ -105,11 +111,12 @@ extension Store {
         return plan
     }
 
-    /// Publishes the versions of which the cluster's bucket has records. Their weights stay there. Aliases, policies,
-    /// keys and tokens do not come back. Call `attachBucket` with the key first.
+    /// Publishes the versions of which the cluster's bucket has records. Their weights stay there. A model without
+    /// `latest` gets that of the source. Aliases, tags, policies, keys and tokens do not come back. Call `attachBucket` with the key first.
     ///
     /// - Parameters:
-    ///   - names: only these, each `NAME` or `NAME@VERSION`. The second form also brings a deleted version back.
+    ///   - names: only these, each `NAME` or `NAME@VERSION`. The second form also brings a deleted version back,
+    ///     even if this cluster has freed it.
     ///   - history: decides for the models that went on differently under two owners. Without it, they fail.
     public func importFromBucket(_ names: [String] = [], history: String? = nil) async throws(HoldfastError)
         -> BucketImport

@@ -246,7 +246,7 @@ extension BucketKeeper {
                 // An owner may have replaced the record meanwhile, and may have begun to delete the version.
                 newest = try await bucket.records(of: entry.key)[entry.key]?.last
                 guard newest == entry else { continue }
-                damaged.append((recorded?.version.fullName ?? entry.name, entry.state.isDeleted, lost))
+                damaged.append((recorded?.version.shownName ?? entry.name, entry.state.isDeleted, lost))
                 break
             }
         }

@@ -9,7 +9,7 @@ extension BucketKeeper {
     package func unrecordedVersions(_ record: BucketRecord) async throws(Refusal) -> [(
         name: String, fault: RecordFault
     )] {
-        let listed = try await versions(record).all.filter { !$0.record.isDeleted }
+        let listed = try await versions(record).all.filter { !$0.record.isDeleted && $0.origin.kind != .cache }
         let stored = try await read(record) { now, rows in
             try listed.filter { try now.hasRows(of: $0.record, in: rows) }
         }
@@ -37,7 +37,9 @@ extension BucketKeeper {
         let listed = try await bucket.records().values.compactMap(\.last).filter { $0.state == .listed }
         let known = Set(try await versions(record).all.map(bucket.key(of:)))
         let (names, failure) = await listed.filter { !known.contains($0.key) }.gather(window: settings.window) {
-            entry throws(Refusal) in try await bucket.soundRecord(entry)?.version.fullName
+            entry throws(Refusal) -> String? in
+            let version = try await bucket.soundRecord(entry)?.version
+            return version?.origin.kind == .cache ? nil : version?.fullName
         }
         if let failure { throw failure }
         return names.sorted()

@@ -32,15 +32,15 @@ extension BucketKeeper {
 
     /// The versions with a chunk that neither a member nor a row has.
     package func lostVersions(_ record: BucketRecord) async throws(Refusal) -> [String] {
-        var names = try await versionsWithoutLists(record).map(\.fullName)
+        var lost = try await versionsWithoutLists(record)
         for upload in try await read(record, { try $0.waitingUploads(open: [], in: $1) }) {
             guard try await !lostChunks(of: upload, record).isEmpty,
                 let version = try await version(of: upload.id, number: upload.number, record),
                 version.record.state != .freed
             else { continue }
-            names.append(version.fullName)
+            lost.append(version)
         }
-        return names
+        return lost.shownNames
     }
 
     private func lostChunks(of upload: LiveUpload, _ record: BucketRecord) async throws(Refusal) -> [ChunkID] {

@@ -7,13 +7,19 @@ package struct ImportOutcome: Sendable {
     package var deleted: [String] = []
     package var passedOver: [String] = []
     package var failed: [(subject: String, reason: String)] = []
+    /// The versions that have become `latest`, and those that were the source's `latest` and have not.
+    package var newLatest: [String] = []
+    package var notLatest: [String] = []
+    /// The models that have got versions, and have no `latest`.
+    package var withoutLatest: [String] = []
 }
 
 // Bringing versions back from their records.
 extension BucketKeeper {
     private typealias Found = (entry: RecordedVersion.Entry, version: StoredVersion, histories: [UInt64])
 
-    /// Publishes the recorded versions that nobody has deleted. Their weights stay in the bucket.
+    /// Publishes the recorded versions that nobody has deleted. Their weights stay in the bucket. Afterwards, a
+    /// model without `latest` gets that of the source.
     ///
     /// - Parameters:
     ///   - names: limits it to these. A version that is named in full comes back even if it was deleted.
@@ -33,20 +39,19 @@ extension BucketKeeper {
         for name in entries.filter({ !readable.contains($0.key) }).map(\.name).sorted() {
             outcome.failed.append((name, "This record is damaged, or its owner has just removed it."))
         }
+        let versions = all.filter { $0.version.origin.kind != .cache }
         if let history,
-            !all.contains(where: { $0.histories.contains(history) || $0.version.contentID == history })
+            !versions.contains(where: { $0.histories.contains(history) || $0.version.contentID == history })
         {
             throw Refusal(.notFound, "The bucket has no history \(BucketHold.label(history)).")
         }
-        for name in names where !all.contains(where: { $0.version.isAmong([name]) }) {
+        for name in names where !versions.contains(where: { $0.version.isAmong([name]) }) {
             outcome.failed.append((name, "The bucket has no record of it."))
         }
-        let models = Dictionary(grouping: all.filter { names.isEmpty || $0.version.isAmong(names) }, by: \.version.name)
-        let fetched = Dictionary(grouping: all.filter { $0.version.fetched != nil }, by: \.version.name)
-        let deletions = DeletedCommits(
-            among: fetched.isEmpty ? [] : try await versions(record).all,
-            isListed: Dictionary(all.map { ($0.version.fullName, $0.entry.state == .listed) }) { $0 || $1 })
-        for (name, found) in models.sorted(by: { $0.key < $1.key }) {
+        let recorded = Dictionary(grouping: all, by: \.version.name)
+        let asked = versions.filter { names.isEmpty || $0.version.isAmong(names) }
+        var sources: [ImportSource] = []
+        for (name, found) in Dictionary(grouping: asked, by: \.version.name).sorted(by: { $0.key < $1.key }) {
             func isWanted(_ each: Found) -> Bool {
                 each.entry.state == .listed || names.contains(each.version.fullName)
             }
@@ -59,11 +64,7 @@ extension BucketKeeper {
             }
             outcome.passedOver += found.filter(loses).map(\.version.fullName)
             found.removeAll(where: loses)
-            var wanted = Self.ordered(found.filter(isWanted))
-            // A policy may have given a name both a pointer and versions. After the pointer, those would be refused.
-            wanted =
-                wanted.filter { $0.version.fetched?.sameAs == nil }
-                + wanted.filter { $0.version.fetched?.sameAs != nil }
+            let wanted = Self.ordered(found.filter(isWanted))
             let labels = Set(wanted.map(\.version.version))
             if let reason = conflict(among: found.filter { labels.contains($0.version.version) }) ?? rivalry(in: wanted)
             {
@@ -71,29 +72,14 @@ extension BucketKeeper {
                 continue
             }
             outcome.deleted += found.filter { !isWanted($0) }.map(\.version.fullName)
-            var (left, present) = try await listings(of: name, among: fetched[name] ?? [], without: labels, record)
-            left += wanted.compactMap(Self.source).filter { $0.version.rankOnMain != nil }
-            var listed: Set<String> = []
-            let withdrawn = deletions.withdrawn(among: wanted.map(\.version))
-            for each in wanted {
+            let source = ImportSource(
+                name: name, versions: wanted.map(\.version),
+                records: Self.ordered(recorded[name] ?? []).map { ($0.version, $0.entry.state == .listed) })
+            sources.append(source)
+            for (each, origin) in zip(wanted, source.origins) {
                 do throws(Refusal) {
-                    let newer = present.lazy.filter { $0.record.time > each.version.record.time }.compactMap(\.fetched)
-                    // A commit that arrives with a listing was fetched again, so its deleted listings do not count.
-                    let again = (each.version.fetched?.commit).flatMap { listed.contains($0) ? $0 : nil }
-                    let counting = left.filter { !($0.isDeleted && $0.version.commit == again) }
-                    var changed = each.version.fetched?.labels(leaving: counting, joining: Array(newer)) ?? [:]
-                    if let fetched = each.version.fetched {
-                        if fetched.revision != nil { listed.insert(fetched.commit) }
-                        // The record of its listing may be lost. Then it may be a stranger's pull request.
-                        let isPlaced = [each.version.record.notes.labels, changed].contains {
-                            $0[Resolver.refLabel] != nil || $0[FetchedVersion.rankOnMainLabel] != nil
-                        }
-                        if !fetched.isPartial, !isPlaced, !listed.contains(fetched.commit) {
-                            changed[Resolver.refLabel] = fetched.commit
-                        }
-                    }
-                    let isWithdrawn = withdrawn.contains(each.version.version)
-                    if try await revive(each.entry, changing: changed, isWithdrawn: isWithdrawn, record, bucket) {
+                    let isNamed = names.contains(each.version.fullName)
+                    if try await revive(each.entry, for: .import(origin, isNamed: isNamed), record, bucket) {
                         outcome.imported.append(each.version.fullName)
                         keys.append((each.version.fullName, each.entry.key))
                     } else {
@@ -102,7 +88,6 @@ extension BucketKeeper {
                 } catch {
                     guard error.code != .notLeader, error.code != .unavailable else { throw error }
                     outcome.failed.append((each.version.fullName, error.message))
-                    if let source = Self.source(each) { left.append(source) }
                 }
             }
         }
@@ -113,12 +98,14 @@ extension BucketKeeper {
             outcome.failed.append(
                 (name, "This cluster lists it, but its owner has begun to delete it. See: holdfast bucket check"))
         }
-        guard !outcome.present.isEmpty else { return outcome }
-        try await findLost(record)
-        for name in try await lostVersions(record) where outcome.present.contains(name) {
-            outcome.present.removeAll { $0 == name }
-            outcome.failed.append((name, "This cluster lists it, but some of its objects are missing or damaged."))
+        if !outcome.present.isEmpty {
+            try await findLost(record)
+            for name in try await lostVersions(record) where outcome.present.contains(name) {
+                outcome.present.removeAll { $0 == name }
+                outcome.failed.append((name, "This cluster lists it, but some of its objects are missing or damaged."))
+            }
         }
+        if node.state.hasRefs { try await setRefs(from: sources, &outcome, record) }
         return outcome
     }
 
@@ -129,7 +116,7 @@ extension BucketKeeper {
             let bucket = try await host.open(record)
             guard let entry = try await bucket.records(of: bucket.key(of: version)).values.first?.last else { continue }
             do throws(Refusal) {
-                _ = try await revive(entry, changing: [:], isRepair: true, record, bucket)
+                _ = try await revive(entry, for: .repair, record, bucket)
             } catch {
                 guard error.code != .notLeader, error.code != .unavailable else { throw error }
                 // The status and the check name it.
@@ -150,35 +137,17 @@ extension BucketKeeper {
         }
     }
 
-    /// What was fetched of a model and stays in the bucket, and the cluster's listings of it in their order.
-    private func listings(of name: String, among all: [Found], without wanted: Set<String>, _ record: BucketRecord)
-        async throws(Refusal) -> (left: [FetchedVersion.Source], present: [StoredVersion])
-    {
-        guard !all.isEmpty else { return ([], []) }
-        let present = try await read(record) { _, rows in
-            try ModelReader.versions(of: name, at: ReadPoint(AppliedState(loading: rows)), rows: rows).filter {
-                $0.fetched?.revision != nil
-            }.sorted { $0.publishedRevision < $1.publishedRevision }
-        }
-        var left = Self.ordered(all).filter { !wanted.contains($0.version.version) }.compactMap(Self.source)
-        for place in left.indices.dropFirst() { left[place].order = max(left[place].order, left[place - 1].order + 1) }
-        return (left, present)
-    }
-
-    /// Sorts versions by when they were published. That order decides what `latest` is and what `--keep` frees.
-    /// The versions of one owner are sorted by revision, because a clock may be wrong.
-    /// Between owners, the time decides.
+    /// Sorts versions by when they were first published. That order decides what `latest` is.
+    /// The versions that one owner has made are sorted by revision, because a clock may be wrong.
+    /// Between owners, and for what an owner has imported, the time decides.
     private static func ordered(_ found: [Found]) -> [Found] {
         var sorted = found.sorted { $0.version.record.time < $1.version.record.time }
-        for places in Dictionary(grouping: sorted.indices, by: { sorted[$0].histories.last }).values {
+        let made = sorted.indices.filter { !sorted[$0].version.origin.isBroughtIn }
+        for places in Dictionary(grouping: made, by: { sorted[$0].histories.last }).values {
             let own = places.map { sorted[$0] }.sorted { $0.version.publishedRevision < $1.version.publishedRevision }
             for (place, each) in zip(places, own) { sorted[place] = each }
         }
         return sorted
-    }
-
-    private static func source(_ found: Found) -> FetchedVersion.Source? {
-        found.version.fetched.map { (found.version.record.time, $0, found.entry.state != .listed) }
     }
 
     /// Nil if one history has had all these versions of a model.
@@ -206,11 +175,8 @@ extension BucketKeeper {
 
     /// Returns false if the cluster has the version already.
     private func revive(
-        _ entry: RecordedVersion.Entry, changing labels: [String: String], isRepair: Bool = false,
-        isWithdrawn: Bool = false, _ record: BucketRecord, _ bucket: any OpenBucket
-    )
-        async throws(Refusal) -> Bool
-    {
+        _ entry: RecordedVersion.Entry, for purpose: RevivalPurpose, _ record: BucketRecord, _ bucket: any OpenBucket
+    ) async throws(Refusal) -> Bool {
         let newest = try await bucket.newestRecord(from: entry)
         guard (newest?.entry ?? entry).state != .removing else {
             throw Refusal(.notFound, "Its owner has begun to delete its objects.")
@@ -219,25 +185,38 @@ extension BucketKeeper {
             throw Refusal(.notFound, "The bucket has only a part of it.")
         }
         let (name, label, old) = (recorded.version.name, recorded.version.version, recorded.version.record)
-        if let own = try await read(record, { try ModelReader.version(name, label, at: .max, rows: $1) }) {
+        let (own, hasRefs) = (
+            try await read(record) { try ModelReader.version(name, label, at: .max, rows: $1) }, node.state.hasRefs
+        )
+        if let own {
             let folder = old.notes.labels[Part.label]
             guard own.record.root == old.root, Part.isIn(folder: folder, labels: own.record.notes.labels) else {
                 throw Refusal(.alreadyExists, "This cluster has it with other content. Import it into another cluster.")
             }
-            guard !own.record.isDeleted || isRepair && own.record.state != .freed else {
-                let advice = own.record.state == .freed ? "Import it into another cluster." : "Undelete it."
-                throw Refusal(.alreadyExists, "This cluster has deleted it. \(advice)")
+            if own.record.isDeleted, case .import(_, let isNamed) = purpose {
+                guard isNamed else {
+                    throw Refusal(
+                        .alreadyExists,
+                        "This cluster has deleted it. To bring it back, type: holdfast model undelete \(own.fullName)")
+                }
+                guard hasRefs else { throw .importWaits }
+            } else if own.record.state == .freed {
+                return false
+            } else if try await read(record, { try ModelReader.hasPublished(own.record, rows: $1) }) {
+                return false
             }
-            if try await read(record, { try ModelReader.hasPublished(own.record, rows: $1) }) { return false }
-        } else if isWithdrawn {
-            throw Refusal(.alreadyExists, "This cluster has deleted its commit. Import it into another cluster.")
+        }
+        var placement: Placement?
+        if case .import(let origin, _) = purpose {
+            guard hasRefs || !recorded.version.needsRefsToImport else { throw .importWaits }
+            if hasRefs { placement = Placement(importing: origin, publishedAt: old.time) }
         }
         func run(_ command: Command) async throws(Refusal) {
             if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) { throw refusal }
         }
         let (id, chunks) = (UploadID(host.random(), host.random()), recorded.rows.map(\.object.chunk))
-        // A repair names its version only in the publish, because that version may be deleted.
-        try await run(.uploadBegin(id, name: name, version: isRepair ? nil : label))
+        // A version that the cluster knows may be deleted, so only the publish names it.
+        try await run(.uploadBegin(id, name: name, version: own == nil ? label : nil))
         do throws(Refusal) {
             for (place, piece) in chunks.pieces(of: Limits.uploadAddMax).enumerated() {
                 try await run(.uploadAdd(id, first: UInt64(place * Limits.uploadAddMax), ids: piece))
@@ -250,7 +229,7 @@ extension BucketKeeper {
                 upload: id, name: name, version: label, root: old.root, bytes: old.bytes, chunks: old.chunks,
                 files: old.files, durableOn: [])
             (publication.notes, publication.marks, publication.signed) = (old.notes, old.marks, recorded.signed)
-            publication.notes.labels.merge(labels) { $1 }
+            publication.placement = placement
             publication.storedBytes = recorded.rows.reduce(0) { $0 + $1.rawBytes }
             try await run(.bucket(record.number, .revive(publication, time: old.time)))
         } catch {
@@ -259,4 +238,17 @@ extension BucketKeeper {
         }
         return true
     }
+}
+
+/// Why a version comes back from its record.
+private enum RevivalPurpose {
+    /// The cluster has the version without its list of chunks.
+    case repair
+    /// Only a version that is named in full may replace a deleted one.
+    case `import`(VersionOrigin, isNamed: Bool)
+}
+
+extension Refusal {
+    /// Unlike `refsWait`, it lets the import go on with the other versions.
+    fileprivate static let importWaits = Refusal(.preconditionFailed, Refusal.refsWait.message)
 }

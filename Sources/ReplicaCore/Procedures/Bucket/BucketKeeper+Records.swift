@@ -79,7 +79,7 @@ extension BucketKeeper {
     /// The freed versions whose chunks stay until the other site has their deletion.
     package func versionsWaitingForStandby(_ record: BucketRecord) async throws(Refusal) -> [String] {
         let (all, point) = try await versions(record)
-        return all.filter { $0.record.state == .freed && $0.isKept(at: point) }.map(\.fullName)
+        return all.filter { $0.record.state == .freed && $0.isKept(at: point) }.shownNames
     }
 
     /// Makes the records say what the rows say. It leaves those of other clusters' versions alone.
@@ -112,8 +112,8 @@ extension BucketKeeper {
                 }
                 var state: RecordedVersion.Entry.State =
                     !isKept ? .freed : version.record.isDeleted ? .deleted : .listed
-                // A former owner may have freed what this one is told to erase.
-                if !isKept, newest.state == .freed, newest.era < record.era {
+                // A former owner may have freed what this one is told to erase. The same goes for an earlier upload.
+                if !isKept, newest.state == .freed, newest.era < record.era || version.record.returnedAt > 0 {
                     state = try await read(record) { try version.recordedState(in: $1) }
                 }
                 if !isDamaged, entries.count == 1, says(newest, state, record) {
@@ -130,11 +130,13 @@ extension BucketKeeper {
             writers.noteOutdated(in: pass)
             let fault = try await unlessUnreadable { () throws(Refusal) in
                 let agrees = try await writeRecord(of: version, record, bucket, damaged: isDamaged ? entries.last : nil)
-                if !agrees, version.record.state == .deleted, entries.last?.state == .listed {
+                if !agrees, version.record.state == .deleted, entries.last?.state == .listed,
+                    version.origin.kind != .cache
+                {
                     unrecorded.append(version.fullName)
                 }
             }
-            if isDamaged, fault == nil { repaired.append(version.fullName) }
+            if isDamaged, fault == nil { repaired.append(version.shownName) }
             unreadable = unreadable ?? fault
         }
         writers.unrecordedDeletions = unrecorded
@@ -211,14 +213,20 @@ extension BucketKeeper {
         var entries = try await bucket.records(of: key)[key] ?? []
         // After the listing, so that a higher name never has an older state.
         try await confirm(record, bucket)
+        let wasFreed = entries.last?.state.isFreed == true
         let found = try await read(record) { now, rows -> (RecordedVersion, RecordedVersion.Entry.State)? in
             let revision = try AppliedState(loading: rows).revision
             guard let version = try ModelReader.version(known.name, known.version, at: revision, rows: rows),
                 version.record.root == known.record.root
             else { return nil }
+            let state = try version.recordedState(in: rows)
+            // A sweep may be deleting the objects of the earlier upload, so no import may rely on these.
+            if wasFreed, version.record.returnedAt > 0, !state.isFreed, try !now.hasRows(of: version.record, in: rows) {
+                return nil
+            }
             let signed = try ModelReader.endorsement(known.name, known.version, at: revision, rows: rows)
             let new = try RecordedVersion(version, signed: signed, of: now, in: rows)
-            return (new, try version.recordedState(in: rows))
+            return (new, state)
         }
         guard case (var new, let state)? = found else { return true }
         // A sweep may have deleted the record since the caller looked.
@@ -242,8 +250,10 @@ extension BucketKeeper {
             if let sound {
                 new.histories = sound.histories.filter { $0 != record.claim } + [record.claim]
                 if sound.hasAllChunks {
-                    new.rows =
-                        new.hasAllChunks ? zip(sound.rows, new.rows).map { $0.storedBytes > 0 ? $0 : $1 } : sound.rows
+                    // Another upload may have named the same chunks in another order.
+                    let stored = sound.rows.filter { $0.storedBytes > 0 }.map { ($0.object.chunk, $0) }
+                    let earlier = Dictionary(stored) { first, _ in first }
+                    new.rows = new.hasAllChunks ? new.rows.map { earlier[$0.object.chunk] ?? $0 } : sound.rows
                 }
             } else if let last = entries.last, !new.hasAllChunks {
                 // The fault may pass, and only that record has the chunks.

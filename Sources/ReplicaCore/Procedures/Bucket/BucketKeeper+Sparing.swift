@@ -36,7 +36,9 @@ extension BucketKeeper {
         let clock = try await read(record) { try $0.ledger(in: $1).clock }
         let known = Dictionary(versions.map { (bucket.key(of: $0), $0) }) { $0.isKept(at: point) ? $0 : $1 }
         let isKept = known.mapValues { $0.isKept(at: point) }
-        let undropped = sweep.names.isEmpty ? [] : Set(try await orphanedVersions(record).map(bucket.key(of:)))
+        let undropped = sweep.reach == .all ? Set(try await orphanedVersions(record).map(bucket.key(of:))) : []
+        let returned = Set(versions.filter { $0.origin.kind == .cache && $0.record.returnedAt > 0 }.map(\.fullName))
+        for key in sweep.versions.keys.sorted() where isKept[key] == true { sweep.release(key) }
         var new: [(key: UInt64, version: BucketSweep.Version, tags: Set<UInt64>, isPastLimit: Bool)] = []
         for (key, entries) in records.sorted(by: { $0.key < $1.key }) where isKept[key] != true {
             guard let entry = entries.last, sweep.versions[key]?.entries.last != entry else { continue }
@@ -44,6 +46,13 @@ extension BucketKeeper {
                 throw .bucketChanged
             }
             var state = entry.state
+            let isCached = recorded.version.origin.kind == .cache
+            // A freed entry of the cache may come back with other content. Then no row knows the earlier content.
+            let isReplaced =
+                isCached && known[key] == nil && entry.era == record.era && entry.state != .orphaned
+                && returned.contains(recorded.version.fullName)
+            let isFreedHere = isKept[key] == false || isReplaced
+            let isConfirmed = sweep.confirmed?.contains(recorded.version.shownName) != false
             // A full bucket has not taken the record of this owner's deletion.
             if sweep.isBucketFull, !state.isFreed, entry.era == record.era, let own = known[key] {
                 state = try await read(record) { try own.recordedState(in: $1) }
@@ -54,21 +63,21 @@ extension BucketKeeper {
             let isChosen =
                 switch sweep.reach {
                 case .due:
-                    isKept[key] == false && entry.state.isFreed && entry.era == record.era
+                    isFreedHere && (entry.state.isFreed || isReplaced) && entry.era == record.era
                         && settings.isOver(settings.graceMilliseconds, since: recorded.clock, at: clock)
                 case .erased:
-                    isKept[key] == false && state.isErased
-                        && sweep.confirmed?.contains(recorded.version.fullName) != false
+                    isFreedHere && state.isErased && isConfirmed
                 case .all:
-                    (state.isDeleted || sweep.isNamed(recorded.version) && !undropped.contains(key))
-                        && sweep.confirmed?.contains(recorded.version.fullName) != false
+                    // No import brings an entry of the cache back, so it needs no name.
+                    (state.isDeleted || (isCached || sweep.isNamed(recorded.version)) && !undropped.contains(key))
+                        && isConfirmed
                 }
             new.append(
                 (
                     key,
                     .init(
                         stored: recorded.version, entries: entries, wasErased: state.isErased,
-                        isFreedHere: isKept[key] == false, isPartial: !recorded.hasAllChunks, isChosen: isChosen),
+                        isFreedHere: isFreedHere, isPartial: !recorded.hasAllChunks, isChosen: isChosen),
                     Set(recorded.rows.map { bucket.tag(of: $0.object.chunk) }),
                     settings.isOver(settings.graceMillisecondsMax, since: recorded.clock, at: clock)
                 ))
@@ -78,7 +87,7 @@ extension BucketKeeper {
         let contents = Dictionary(grouping: all, by: \.fullName).mapValues { Set($0.map(\.contentID)) }
         for (place, version) in new.map(\.version).enumerated()
         where sweep.reach == .all && sweep.contents.isEmpty && version.isChosen && !version.isDeleted
-            && contents[version.stored.fullName] != [version.stored.contentID]
+            && version.stored.origin.kind != .cache && contents[version.stored.fullName] != [version.stored.contentID]
         {
             (new[place].version.isChosen, new[place].version.isAmbiguous) = (false, true)
         }

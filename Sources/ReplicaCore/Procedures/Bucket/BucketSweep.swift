@@ -105,6 +105,12 @@ package struct BucketSweep: Sendable {
         return spared.contains(tag) ? .shared : nil
     }
 
+    /// Leaves a version alone that has come back since an earlier look.
+    mutating func release(_ key: UInt64) {
+        guard versions.removeValue(forKey: key)?.isChosen == true else { return }
+        spared.formUnion(chosen.filter { $0.value.contains(key) }.keys)
+    }
+
     mutating func note(_ obstacle: Obstacle, tag: UInt64) {
         if obstacle == .held { heldObjects += 1 }
         if obstacle == .arriving { arrivingObjects += 1 }
