@@ -117,7 +117,9 @@ struct Completion {
 
     private func versions(of model: String) async throws -> [String] {
         try await ask {
-            try await $0.models(named: model, consistency: .stale).flatMap { [$0.version, "latest"] + $0.aliases }
+            try await $0.models(named: model, consistency: .stale).flatMap {
+                [$0.version, "latest"] + $0.aliases + $0.tags
+            }
         }
     }
 

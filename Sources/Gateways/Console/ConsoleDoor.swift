@@ -78,17 +78,15 @@ struct ConsoleDoor: Sendable {
         case "repositories": return try .json(try await caller.backupRepositories())
         case "models":
             return try await list(as: caller) { store, consistency in
-                let models = Dictionary(grouping: try await store.withListings(of: nil, consistency), by: \.name)
-                return models.map { ModelRow(name: $0.key, $0.value) }.filter { $0.versions > 0 }.sorted {
-                    $0.name < $1.name
-                }
+                let models = Dictionary(grouping: try await store.models(consistency: consistency), by: \.name)
+                return models.map { ModelRow(name: $0.key, $0.value) }.sorted { $0.name < $1.name }
             }
         case "versions":
             return try await list(as: caller) {
                 try await $0.models(named: model, includingDeleted: true, consistency: $1).reversed()
             }
         case "rollouts": return try await list(as: caller) { try await $0.rollouts(of: model, consistency: $1) }
-        case "history", "version", "card", "tensors", "comparison":
+        case "history", "moves", "version", "card", "tensors", "comparison":
             let page = ConsoleModel(name: model, query: query, catalog: catalog, opened: opened, caller: caller)
             return try await page.answer(name)
         case "aliases": return try await list(as: caller) { try await $0.aliases(of: model, consistency: $1) }
@@ -136,7 +134,7 @@ private struct ModelRow: Encodable {
     var aliases: [String]
 
     init(name: String, _ all: [ModelVersion]) {
-        (self.name, versions, latest) = (name, all.count { !$0.isDeleted && !$0.isPartial }, all.latest)
+        (self.name, versions, latest) = (name, all.count, all.first(where: \.isLatest))
         aliases = all.flatMap { version in version.aliases.map { "\($0) → \(version.version)" } }.sorted()
     }
 }

@@ -55,9 +55,13 @@ struct ConsoleModel {
         guard !name.isEmpty else { throw Refusal(.badRequest, "The address names no model. Add ?model=NAME.") }
         if part == "history" {
             let all = try await fresh { try await $0.models(named: name, includingDeleted: true, consistency: $1) }
-            let found = page(all.reversed().filter { matches($0.version) })
+            let found = page(all.sorted { $0.revision > $1.revision }.filter { matches($0.version) })
             let (rows, note) = try await withPublishers(found.items)
             return try .json(Page(items: rows, from: found.from, count: found.count, note: note))
+        }
+        if part == "moves" {
+            let found = page(try await fresh { try await $0.log(of: name, consistency: $1) }.filter { $0.alias != nil })
+            return try .json(Page(items: found.items, from: found.from, count: found.count))
         }
         let version = try await resolve(query["version"])
         switch part {
@@ -108,9 +112,11 @@ struct ConsoleModel {
         return (Array(all[from...].prefix(Self.rowsMax)), from, all.count)
     }
 
-    /// Only the audit trail knows the publishers, and only some tokens may read it.
+    /// For a version of an earlier release, only the audit trail knows the publisher. Only some tokens may read that.
     private func withPublishers(_ versions: [ModelVersion]) async throws -> (rows: [VersionRow], note: String?) {
         var (names, note) = ([Revision: String](), String?.none)
+        var rows: [VersionRow] { versions.map { VersionRow(version: $0, publisher: $0.author ?? names[$0.revision]) } }
+        if versions.allSatisfy({ $0.author != nil }) { return (rows, nil) }
         // A refusal would count against the token.
         let token = try await caller.ownToken()
         if try await caller.checkAccess(of: token?.id ?? "", to: "audit", consistency: .stale).isAllowed {
@@ -120,9 +126,9 @@ struct ConsoleModel {
                 note = "The publishers are not known now. \(error.message)"
             }
         } else {
-            note = "A token with the permission audit also sees who has published each version."
+            note = "A token with the permission audit also sees who has published the older versions."
         }
-        return (versions.map { VersionRow(version: $0, publisher: names[$0.revision]) }, note)
+        return (rows, note)
     }
 
     private func card(of model: Model) async throws -> Card {

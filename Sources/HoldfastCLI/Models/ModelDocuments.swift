@@ -77,6 +77,8 @@ struct VersionDocument: Encodable {
     var name: String
     var version: String
     var aliases: [String]
+    var tags: [String]
+    var author: String?
     var message: String
     var labels: [String: String]
     var root: String
@@ -96,6 +98,8 @@ struct VersionDocument: Encodable {
         name = model.name
         version = model.version
         aliases = model.aliases
+        tags = model.tags
+        author = model.author
         message = model.message
         labels = model.labels
         signers = model.signers
@@ -135,6 +139,8 @@ struct ModelDocument: Encodable {
     var name: String
     var version: String
     var aliases: [String]
+    var tags: [String]
+    var author: String?
     var message: String
     var labels: [String: String]
     var root: String
@@ -157,6 +163,8 @@ struct ModelDocument: Encodable {
         name = version.name
         self.version = version.version
         aliases = version.aliases
+        tags = version.tags
+        author = version.author
         message = version.message
         labels = version.labels
         signers = version.signers

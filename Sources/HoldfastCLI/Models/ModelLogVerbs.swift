@@ -5,10 +5,10 @@ internal import Holdfast
 struct ModelLogVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log",
-        abstract: "Show versions and alias moves, newest first.",
+        abstract: "Show versions, and who moved which ref, newest first.",
         discussion: """
-            New bytes are those that no other version had at the time of the push. NAME@VERSION or NAME@ALIAS shows \
-            only what happened to that version or alias.
+            The refs are the aliases, the tags and 'latest'. New bytes are those that no other version had at the \
+            time of the push. NAME@VERSION or NAME@REF shows only what happened to that version or ref.
 
             Example:
               holdfast model log all-minilm
@@ -82,7 +82,7 @@ struct ModelWatch: AsyncParsableCommand {
                 let first = from ?? (newest?.revision ?? 0) &+ 1
                 var seen = 0
                 for try await event in store.watch(model: reference.name, from: first, consistency: read.consistency)
-                where event.concerns(reference) && event.model?.isPartial != true {
+                where event.concerns(reference) {
                     if global.json { StandardOutput.json(ModelEventDocument(event)) } else { event.print() }
                     seen += 1
                     if seen == count || StandardOutput.hasNoReader { return }
@@ -95,27 +95,36 @@ struct ModelWatch: AsyncParsableCommand {
 }
 
 extension ModelEvent {
-    /// Whether the event is about this version or alias. Any event of a version may move `latest`.
+    /// Whether the event is about this version or ref. Before feature version 6, any event of a version could move `latest`.
     fileprivate func concerns(_ reference: ModelReference) -> Bool {
         guard let word = reference.version else { return true }
-        return word == "latest" ? alias == nil : [version, alias, previous].contains(word)
+        return [version, alias, previous].contains(word) || word == "latest" && alias == nil && cause == nil
     }
 
     /// Prints one line, and the message of a new version under it.
     fileprivate func print() {
-        let (version, alias) = (version ?? "", alias ?? "")
+        let (version, alias) = (version ?? "", alias.map { $0 == "latest" ? $0 : "alias \($0)" } ?? "")
         let sizes = model.map { ": \(Units.bytes($0.bytes)), \(Units.bytes($0.newBytes)) new" } ?? ""
         let what =
             switch kind {
             case .published: "version \(version) published\(sizes)"
             case .deleted: "version \(version) deleted"
             case .undeleted: "version \(version) brought back"
-            case .aliasSet: "alias \(alias) \(previous.map { "moved from \($0)" } ?? "set") to \(version)"
-            case .aliasRolledBack: "alias \(alias) rolled back from \(previous ?? "") to \(version)"
-            case .aliasDeleted: "alias \(alias) deleted; it named \(previous ?? "")"
+            case .aliasSet: "\(alias) \(previous.map { "moved from \($0)" } ?? "set") to \(version)"
+            case .aliasRolledBack: "\(alias) rolled back from \(previous ?? "") to \(version)"
+            case .aliasDeleted: "\(alias) deleted; it named \(previous ?? "")"
             }
         let time = Units.time(milliseconds: timeMilliseconds)
-        StandardOutput.line("\(time)  \(what)" + (Screen.isWide ? " (revision \(revision))" : ""))
+        let how =
+            switch cause {
+            case .hubCommit: " in a Hub commit"
+            case .import: " in an import"
+            case .deletion where self.alias != nil: " in a deletion"
+            case .undelete where self.alias != nil: " in an undelete"
+            default: ""
+            }
+        let who = author.map { ", by \($0)\(how)" } ?? ""
+        StandardOutput.line("\(time)  \(what)\(who)" + (Screen.isWide ? " (revision \(revision))" : ""))
         guard kind == .published, let model else { return }
         for line in model.message.split(separator: "\n") {
             StandardOutput.line(String(repeating: " ", count: time.count + 4) + line)
@@ -132,6 +141,8 @@ struct ModelEventDocument: Encodable {
     var version: String?
     var alias: String?
     var previous: String?
+    var author: String?
+    var cause: String?
     /// These four only for a new version.
     var message: String?
     var labels: [String: String]?
@@ -146,6 +157,8 @@ struct ModelEventDocument: Encodable {
         version = found.version
         alias = found.alias
         previous = found.previous
+        author = found.author
+        cause = found.cause?.rawValue
         guard found.kind == .published, let model = found.model else { return }
         message = model.message
         labels = model.labels

@@ -28,6 +28,8 @@ struct ModelShow: AsyncParsableCommand {
         let facts = [
             ("incomplete", version.incomplete ?? ""),
             ("aliases", version.aliases.joined(separator: ", ")),
+            ("tags", version.tags.joined(separator: ", ")),
+            ("author", version.author ?? ""),
             ("message", version.message),
             (
                 "labels",

@@ -10,8 +10,9 @@ struct ModelPush: AsyncParsableCommand {
         abstract: "Publish a directory or a file as a version of a model.",
         discussion: """
             The push uses deduplication: it sends only the bytes that the cluster lacks. When the command ends, a \
-            majority of the nodes has every byte on disk. Without a version, the next number is used. An \
-            interrupted push prints the command that resumes it.
+            majority of the nodes has every byte on disk. Without a version, the next number is used. A new \
+            version becomes 'latest', whatever it is called. An interrupted push prints the command that resumes \
+            it.
 
             The push refuses tokens, private keys, and links that leave the directory. It leaves out .git, .env, \
             .cache/huggingface, what operating systems add, and the directories of Holdfast. To push one of them too, \
@@ -40,6 +41,8 @@ struct ModelPush: AsyncParsableCommand {
         help: ArgumentHelp("Limit the upload throughput per second, such as 50MB.", valueName: "size"),
         transform: Units.rateArgument)
     var rateLimit: UInt64?
+    @Flag(help: "Leave 'latest' where it is, as for a fix to an old line.")
+    var noLatest = false
     @OptionGroup
     var older: KeepOptions
     @OptionGroup
@@ -59,6 +62,7 @@ struct ModelPush: AsyncParsableCommand {
     func validate() throws {
         if path == "-", !stream { _ = try TypedPath.argument(path) }
         if rateLimit == 0 { throw ValidationError("--rate-limit must be 1 or more. Leave it out for no limit.") }
+        if share.folder != nil, noLatest { throw ValidationError("A part is no version. Leave out --no-latest.") }
         if share.folder != nil, older.keep != nil {
             throw ValidationError("A part deletes nothing. Give --keep to the commit.")
         }
@@ -72,7 +76,7 @@ struct ModelPush: AsyncParsableCommand {
             message: notes.message ?? "",
             labels: try notes.labels())
         selection.apply(to: &options)
-        options.allowIncomplete = incomplete.isAllowed
+        (options.allowIncomplete, options.movesLatest) = (incomplete.isAllowed, !noLatest)
         options.base = try base.map(ModelReference.init(parsing:))
         let streams = stream ? try FramedFiles.sources() : nil
         try share.apply(to: &options, streams: streams)

@@ -64,7 +64,7 @@ class Store:
              message: str | None = None, include: Sequence[str] = (), exclude: Sequence[str] = (),
              base: Reference | None = None, keep: int | None = None, now: bool = False,
              follow_links: bool = False, allow_credentials: bool = False, allow_incomplete: bool = False,
-             progress: bool | None = None) -> Version:
+             latest: bool = True, progress: bool | None = None) -> Version:
         """Publishes a directory, a file, a dict of arrays or a module as NAME@VERSION, or as the next version of NAME.
 
         A dict may have NumPy's arrays and PyTorch's tensors, and a module of PyTorch stands for its state_dict(). They
@@ -75,6 +75,8 @@ class Store:
         hold a token or a private key needs `allow_credentials`. A model with a cut or missing file raises
         InvalidArgument, unless you give `allow_incomplete`. So does a pattern of `include` that matches nothing.
 
+        A new version becomes `latest`, whatever it is called, unless `latest` is False.
+
         A standby gets the new version as its difference to the newest one of NAME, or to `base`, such as the model
         that a fine-tune began with. With `keep`, all but the newest so many versions are then deleted, except those
         with an alias. Their bytes are freed after a day, or at once with `now`. If that fails, the version is
@@ -82,7 +84,7 @@ class Store:
         """
         texts, options = _publishing(labels, message, keep, now)
         options += option("base", base and _text(base)) + _taking(follow_links, allow_credentials)
-        options += ["--allow-incomplete"] * allow_incomplete
+        options += ["--allow-incomplete"] * allow_incomplete + ["--no-latest"] * (not latest)
         row = self._push(name, source, options, "model.safetensors", files, include, exclude, progress)
         version = version_from({"labels": texts, "aliases": (), "message": message or "", **row})
         if row["unchanged"]:

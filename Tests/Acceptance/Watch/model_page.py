@@ -60,7 +60,10 @@ def test_a_model_has_its_card_its_tensors_and_a_picture_of_its_rollout(world):
     door, publisher = node_door(site), site.json("access", "whoami")["token"]["name"]
     reader = door.acting(new_token(site, "team", "reader"))
     page = reader.get(DATA + "history?model=team/llm").json
-    expect("audit" in page["note"] and not any("publisher" in row for row in page["items"]), page)
+    expect({row["publisher"] for row in page["items"]} == {publisher}, page)
+    moves = reader.get(DATA + "moves?model=team/llm").json["items"]
+    expect({("latest", "2", publisher), ("prod", "1", publisher)}
+           <= {(each["alias"], each.get("version"), each["author"]) for each in moves}, moves)
 
     with Browser(world) as tab:
         tab.open(door.url + "/console#models/team/llm")

@@ -78,7 +78,7 @@ function model(address) {
     overview: () => [
       rollouts(),
       section("aliases" + query(), 10, list => [stale(list), table("Aliases", list.items, "It has none.", {
-        Alias: each => each.alias, Version: each => link(each.version)})]),
+        Alias: each => each.alias + (each.isTag ? " (tag)" : ""), Version: each => link(each.version)})]),
       section("version" + query(), 60, each => clientLines(each.version)),
       section("card" + query(), 3600, ({text, isCut}) => [el("h2", {}, "Model card"),
         text === undefined ? el("div.card", {}, "This version has no README.md.") : card(text),
@@ -93,6 +93,10 @@ function model(address) {
             : word("ok", each.isAhead ? "ahead" : "current")), "\n", each.error]}),
         gaps.map(gap => note("info", gap.text))])],
     versions: () => [field("find", "Find a version"), versions()],
+    moves: () => paged("moves", 10, "Moves of aliases, tags and latest", "Nothing has moved.", {
+      Time: each => time(each.timeMilliseconds), Name: each => each.alias, From: each => each.previous,
+      To: each => each.version && link(each.version), By: each => each.author,
+      Cause: each => each.cause === "hubCommit" ? "Hub commit" : each.cause}),
     files: () => section("files" + query(), 30, list => table(`Files of ${version}`, list.items, "It has none.", {
       Path: each => [each.path, each.isMarked && ["\n", word("warning", "may run code")]],
       Size: each => short(size(each.bytes)), "SHA-256": each => el("code", {}, each.sha256)})),
