@@ -11,6 +11,7 @@ from harness.pairs import await_standby, follow, pause_link
 from harness.waits import eventually, seldom, until
 
 from .doubles import attached, fresh, holding, names_only, new_repository, owner_of, recovered, restored, wake
+from .heirs import records_say
 
 
 def test_a_purge_that_leaves_a_version_whole_leaves_its_record(world):
@@ -30,7 +31,8 @@ def test_a_purge_that_leaves_a_version_whole_leaves_its_record(world):
 
 
 def test_a_check_leaves_the_last_copy_of_a_version_that_was_deleted_by_mistake(world):
-    """The backups leave models out. A purge names the version and the backup, and needs a yes."""
+    """The backups leave models out. A purge names the version and the backup, and needs a yes. Until then, the version
+    can come back under its name, and a purge removes only the objects of its first upload."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     [backup] = world.listed(names_only(site))
     site.delete("m@1")
@@ -39,6 +41,15 @@ def test_a_check_leaves_the_last_copy_of_a_version_that_was_deleted_by_mistake(w
     said = site("bucket", "purge", "--erased", status=2, says="--yes").text
     expect("m@1" in said and backup in said, said)
     home.has_not_deleted(names)
+    importing = ("bucket", "import", home.url, "--key", home.key)
+    same(site.json(*importing)["imported"], [], "an import without the name has brought")
+    site(*importing, "m@1", says="m@1 is now the latest version")
+    records_say(home, "listed")
+    stored(site)
+    site("bucket", "purge", "--yes")
+    same((len(home.names), names & set(home.names)), (len(names), set()), "the count, and the first objects are")
+    site("bucket", "check", "--all")
+    site("model", "delete", "m@1", "--now")
     site.erase(says="m@1 is erased")
     same(home.names, [], "the objects are")
     site("bucket", "purge", "--erased")

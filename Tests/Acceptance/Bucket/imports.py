@@ -23,6 +23,20 @@ def test_a_retired_version_does_not_come_back_as_latest(world):
     same(heir.pull("m"), site.state.models["m@1"], "latest has")
 
 
+def test_an_import_gives_latest_only_to_a_model_that_has_none(world):
+    """A version that the importer has freed comes back only by its full name."""
+    site, home, *_ = owner_of(world, "m@f", "m@a", "n@f")
+    site.kill_all()
+    heir = fresh(world)
+    own, importing = heir.publish("n@own"), ("bucket", "import", home.url, "--key", home.key)
+    heir(*importing, says="holdfast model alias set n latest f")
+    same((heir.pull("m"), heir.pull("n")), (site.state.models["m@a"], own), "the latest versions have")
+    heir("model", "delete", "n@f", "--now")
+    heir(*importing, status=1, says="holdfast model undelete n@f")
+    heir(*importing, "n@f", says="Imported n@f")
+    same((heir.pull("n@f"), heir.pull("n")), (site.state.models["n@f"], own), "the version and latest have")
+
+
 @pytest.mark.parametrize("is_retired", [True, False])
 def test_an_old_disk_does_not_undo_an_undelete_and_says_so(world, is_retired):
     site, home, _ = owner_of(world, "m@1")

@@ -10,7 +10,7 @@ from harness.fake_hub import FakeHub
 from harness.homes import MEGABYTE, QUICK, Home, drop_cache, stored
 from harness.waits import eventually
 
-from .doubles import new_repository, owner_of
+from .doubles import fresh, new_repository, owner_of
 
 
 def lose(site, home, names):
@@ -129,11 +129,11 @@ def test_the_list_names_versions_that_were_freed_before_any_backup(world):
 
 
 def test_lost_fetched_files_come_from_the_upstream_again(world):
-    """In the middle of a download, with the listing lost too, and for an import. An extract never makes the name a
-    pushed one."""
-    site, hub, place = world.site(settings=QUICK), FakeHub(world), world.folder()
+    """In the middle of a download, with the listing lost too, and for an import. Cached files are no versions, so
+    an import of the bucket leaves them out."""
+    site, hub = world.site(settings=QUICK), FakeHub(world)
     home, files = Home(site), {"big.bin": os.urandom(5 * MEGABYTE), "small.bin": os.urandom(30_000)}
-    commit = hub.commit("org/m", files)
+    hub.commit("org/m", files)
 
     def downloads():
         door = Gateway(site, "--upstream", hub.url)
@@ -146,16 +146,13 @@ def test_lost_fetched_files_come_from_the_upstream_again(world):
     downloads()
     lose(site, home, home.names)
     downloads()
-    site.back_up(*place.options)
-    site("backup", "extract", "--model", "org/m", *place.options, status=3, says="model import")
+    found = fresh(world).json("bucket", "import", home.url, "--key", home.key)
+    same((found["imported"], found["deleted"]), ([], []), "the import has brought and skipped")
     lose(site, home, home.largest(1))
     for _ in range(2):
         site("model", "import", "hf://org/m", "--upstream", hub.url)
     same(dict(hub.downloads()), {"big.bin": 4, "small.bin": 1}, "the upstream has sent")
-    site.back_up(*place.options)
-    site("model", "delete", f"org/m@{commit}", "--now", "--force")
-    site("backup", "extract", "--model", "org/m", *place.options, says=f"{commit}.2")
-    expect(site.pull("org/m") == files, "the extract has other files")
+    expect(site.pull("org/m") == files, "the imported version has other files")
 
 
 def test_a_fetch_outlasts_the_wait_for_room_in_a_full_cache(world):

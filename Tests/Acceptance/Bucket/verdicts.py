@@ -129,7 +129,7 @@ def test_an_extraction_at_a_lone_node_replaces_a_damaged_file(world):
     site("model", "delete", "m@1")
     damage_file(site, large)
     site("backup", "extract", "--model", "m@1", *place.options)
-    expect(site.pull("m") == files, "the version has other bytes")
+    expect(site.pull("m@1") == files, "the version has other bytes")
 
 
 def test_a_lone_node_makes_no_copy_of_a_damaged_file(world):
