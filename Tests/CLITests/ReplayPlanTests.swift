@@ -78,21 +78,11 @@ import Testing
         #expect(branch.decides("d/a") && branch.decides("d/x") && !branch.decides("f"))
     }
 
-    @Test func `each model has its own history`() throws {
+    @Test func `versions arrive oldest first, also from several rewinds, and deleted ones do not`() throws {
         let plan = try plan([
-            (
-                5,
-                [
-                    [.published(model("m", "1"))], [.published(model("m", "2"))],
-                    [.deleted(name: "m", version: "1")],
-                    [.deleted(name: "n", version: "7")],
-                ]
-            )
+            (7, [[.published(model("m", "a"))], [.deleted(name: "m", version: "b")], [.published(model("n", "b"))]]),
+            (5, [[.published(model("m", "c"))], [.published(model("m", "b"))]]),
         ])
-        #expect(
-            plan.branches.first?.histories == [
-                "m": [.deleted(name: "m", version: "1"), .published(model("m", "2")), .published(model("m", "1"))],
-                "n": [.deleted(name: "n", version: "7")],
-            ])
+        #expect(plan.branches.first?.models.mapValues { $0.versions.map(\.version) } == ["m": ["c", "a"], "n": ["b"]])
     }
 }

@@ -11,8 +11,11 @@ extension OrphansCommand {
                 Each key gets the last value that it had here, or is deleted. The command skips keys that the primary \
                 has changed since the failover.
 
-                Models are pushed to the primary under the same name and version. If that name is taken, save the \
-                model with --save-skipped. Aliases get the version that they named here, unless the primary has moved them.
+                Versions arrive at the primary under their own names. If a name is taken, save the files with \
+                --save-skipped. A model without a latest version gets the one that it had here.
+
+                The command moves no other alias or tag, and deletes no version. It prints the commands for that, and \
+                ends with status 3 until you have typed them, unless the primary has changed the same name since.
 
                 Revoked tokens are revoked again. Repeat other changes of tokens, roles, policies and quotas yourself.
 
@@ -46,36 +49,36 @@ extension OrphansCommand {
             // Lines about what is skipped would tear a bar apart.
             let progress = Progress("orphans replay", style: global.json ? .none : .log)
             defer { progress.finish() }
-            var (plan, access, freed) = (ReplayPlan(), AccessReplay(), Set<ModelReference>())
+            var (plan, access) = (ReplayPlan(), AccessReplay())
             try await global.forEachOrphan {
                 plan.add($0)
                 access.add($0)
-                freed.formUnion($0.freedVersions)
             }
             plan.finish()
             var document = ReplayDocument()
             document.tokensRevoked = try await global.withStore { try await access.run(at: $0) }
             // The newest branch comes first. The older ones then find these keys changed, and leave them as they are.
+            var overruled: [String: Set<String>] = [:]
             for (place, branch) in plan.branches.enumerated().reversed() {
-                let later = plan.branches[(place + 1)...]
-                document.add(
-                    try await global.withStore { store in
-                        try await KeyReplay(branch: branch, later: later, store: store).run()
-                    })
-                document.add(
-                    try await global.withStore { store in
-                        var models = ModelReplay(
-                            branch: branch, store: store, global: global, rescueDirectory: saveSkipped)
-                        return try await models.run()
-                    })
+                try await global.withStore { primary in
+                    try await KeyReplay(branch: branch, later: plan.branches[(place + 1)...], store: primary)
+                        .run(&document)
+                    try await global.withStore { here in
+                        for (name, model) in branch.models.sorted(by: { $0.key < $1.key }) {
+                            try await ModelReplay(
+                                model: model, parted: branch.parted, overruled: overruled[name] ?? [],
+                                primary: primary, here: here, rescueDirectory: saveSkipped
+                            ).run(&document)
+                            overruled[name, default: []].formUnion(model.words)
+                        }
+                    }
+                }
             }
-            document.modelsNotFreed = try await warn(of: freed)
-            document.modelsUndecided = Set(document.modelsUndecided).sorted()
             SiteNote.forget()
             show(document)
             let left = [
                 ("The replay could not bring over", document.modelsLacking),
-                ("The sites may disagree about", document.modelsUndecided),
+                ("You must decide about", document.modelsUndecided),
             ].filter { !$1.isEmpty }.map { "\($0) \($1.joined(separator: ", ")). " }
             guard left.isEmpty else {
                 throw Failure(HoldfastError(.notFound, left.joined() + "The reasons are above. The rest is done."))
@@ -87,9 +90,6 @@ extension OrphansCommand {
             StandardOutput.line(
                 "Repeated the changes to \(document.keysWritten) of \(document.keys) keys and "
                     + "\(document.modelsPushed) of \(document.models) versions of models.")
-            if document.aliases > 0 {
-                StandardOutput.line("Repeated the changes to \(document.aliasesMoved) of \(document.aliases) aliases.")
-            }
             if document.tokensRevoked > 0 {
                 StandardOutput.line("Revoked \(Report.count(document.tokensRevoked, "token")) again.")
             }
@@ -110,8 +110,7 @@ private struct KeyReplay {
     let later: ArraySlice<ReplayPlan.Branch>
     let store: Store
 
-    func run() async throws(HoldfastError) -> ReplayDocument {
-        var document = ReplayDocument()
+    func run(_ document: inout ReplayDocument) async throws(HoldfastError) {
         let steps = branch.keys.filter { key, _ in !later.contains { $0.decides(key) } }
         for (key, step) in steps.sorted(by: { $0.key.bytes.lexicographicallyPrecedes($1.key.bytes) }) {
             try await replay(key, step, &document)
@@ -122,7 +121,6 @@ private struct KeyReplay {
                 try await replay(key, .delete, &document)
             }
         }
-        return document
     }
 
     /// In one transaction, the primary checks whether it has changed the key since the sites parted, and writes.
@@ -194,24 +192,6 @@ extension ReplayPlan.KeyStep {
     }
 }
 
-extension OrphansCommand.Replay {
-    /// A replay does nothing that cannot be undone. Returns those of these versions whose bytes the primary still keeps.
-    fileprivate func warn(of freed: Set<ModelReference>) async throws -> [String] {
-        var kept: [String] = []
-        for (name, references) in Dictionary(grouping: freed, by: \.name) {
-            let known = try await global.withStore { store in try await store.storedVersions(of: name) }
-            kept += known.filter { references.contains($0.reference) }.map { "\($0.reference)" }
-        }
-        kept.sort()
-        for label in kept {
-            StandardError.line(
-                "WARNING: \(label) was deleted for good here, but it is NOT erased at the primary. If that is the same "
-                    + "model, type: holdfast model delete \(label) --now")
-        }
-        return kept
-    }
-}
-
 /// The document of `site orphans replay --json`.
 struct ReplayDocument: Encodable {
     /// Keys that only this site had changed.
@@ -227,22 +207,13 @@ struct ReplayDocument: Encodable {
     var modelsSkipped: [String] = []
     /// Versions that were freed here, and whose bytes the primary keeps.
     var modelsNotFreed: [String] = []
-    /// Versions, aliases and models about which a person must decide.
+    /// Versions and refs about which a person must decide.
     var modelsUndecided: [String] = []
+    /// Refs that this site had changed, `latest` included.
     var aliases = 0
+    /// Models that had no `latest`, and have got this site's.
     var aliasesMoved = 0
     var tokensRevoked = 0
-
-    mutating func add(_ other: ReplayDocument) {
-        keys += other.keys
-        keysWritten += other.keysWritten
-        keysUnknown += other.keysUnknown
-        models += other.models
-        modelsPushed += other.modelsPushed
-        modelsLacking += other.modelsLacking
-        modelsSkipped += other.modelsSkipped
-        modelsUndecided += other.modelsUndecided
-        aliases += other.aliases
-        aliasesMoved += other.aliasesMoved
-    }
+    /// What would give the primary this site's refs and deletions, in order.
+    var commands: [String] = []
 }

@@ -21,13 +21,11 @@ struct ReplayPlan {
         fileprivate(set) var keys: [Key: KeyStep] = [:]
         /// Ranges of keys that were deleted. A key that was written again afterwards is in `keys`.
         fileprivate(set) var cleared: [KeyScope] = []
-        /// The changes to the versions and aliases of each model, newest first.
-        fileprivate(set) var histories: [String: [SiteOrphan.Change]] = [:]
-        /// For each model, the versions and aliases that this branch has changed, and those that a later one has.
-        fileprivate var words: [String: Set<String>] = [:]
-        fileprivate(set) var overruled: [String: Set<String>] = [:]
-        /// The versions that later branches have published and withdrawn.
-        fileprivate(set) var laterWithdrawn: [ModelVersion] = []
+        /// The revisions that have changed models, newest first.
+        private var modelChanges: [SiteOrphan] = []
+
+        /// The last state of each model.
+        var models: [String: OrphanedModel] { OrphanedModel.all(in: modelChanges.reversed()) }
 
         /// Whether this branch changed a key.
         func decides(_ key: Key) -> Bool { keys[key] != nil || cleared.contains { $0.contains(key) } }
@@ -35,23 +33,18 @@ struct ReplayPlan {
         /// Takes a revision that is older than all that were taken before.
         fileprivate mutating func take(_ orphan: SiteOrphan) {
             parted = orphan.previous
+            var changesModel = false
             for change in orphan.changes.reversed() {
                 switch change {
                 case .put(let key, let value): if !decides(key) { keys[key] = .put(value) }
                 case .delete(.key(let key)): if !decides(key) { keys[key] = .delete }
                 case .delete(let scope): cleared.append(scope)
-                case .published(let model): take(change, of: model.version, in: model.name)
-                case .deleted(let name, let version): take(change, of: version, in: name)
-                case .alias(let move): take(change, of: move.alias, in: move.name)
+                case .published, .deleted, .alias: changesModel = true
                 // See `AccessReplay`.
                 case .token, .role, .rule: break
                 }
             }
-        }
-
-        private mutating func take(_ change: SiteOrphan.Change, of word: String, in name: String) {
-            histories[name, default: []].append(change)
-            words[name, default: []].insert(word)
+            if changesModel { modelChanges.append(orphan) }
         }
     }
 
@@ -76,21 +69,5 @@ struct ReplayPlan {
         if branches.last?.parted != newest.revision { branches.append(Branch()) }
         for orphan in orphans.reversed() { branches[branches.count - 1].take(orphan) }
         orphans = []
-        let last = branches[branches.count - 1]
-        for place in branches.indices.dropLast() {
-            branches[place].overruled.merge(last.words) { $0.union($1) }
-            branches[place].laterWithdrawn += last.histories.values.flatMap(Self.withdrawn)
-        }
-    }
-
-    /// The versions that a history has published, and then deleted or retired.
-    private static func withdrawn(in history: [SiteOrphan.Change]) -> [ModelVersion] {
-        var versions: [String: ModelVersion] = [:]
-        for change in history.reversed() {
-            if case .published(let version) = change, !version.isSingleFile { versions[version.version] = version }
-            if case .deleted(_, let word) = change { versions[word]?.isDeleted = true }
-        }
-        let visible = Set(versions.values.filter { !$0.isDeleted && !$0.retired }.map(\.root))
-        return versions.values.filter { $0.withdrawsFiles(beside: visible) }
     }
 }

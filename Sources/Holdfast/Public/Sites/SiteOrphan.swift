@@ -12,7 +12,7 @@ public struct SiteOrphan: Sendable, Equatable {
         case published(ModelVersion)
         /// A version was deleted.
         case deleted(name: String, version: String)
-        /// An alias was made, moved or deleted.
+        /// An alias, a tag or `latest` was made, moved or deleted.
         case alias(AliasMove)
         /// A token was made, suspended, resumed or revoked; this is what it was afterwards.
         case token(TokenInfo)
@@ -30,6 +30,8 @@ public struct SiteOrphan: Sendable, Equatable {
         public var alias: String
         /// The version that it named afterwards; nil if the alias was deleted.
         public var version: String?
+        /// Whether it was a tag afterwards.
+        public var isTag = false
     }
 
     /// Which rewind undid it; rises.
@@ -42,10 +44,12 @@ public struct SiteOrphan: Sendable, Equatable {
     public var epoch: UInt64
     /// When it was undone: milliseconds since 1970.
     public var undoneMilliseconds: UInt64
-    /// What it did, in order.
+    /// What it did, in order. The mirror's cache is left out.
     public var changes: [Change]
     /// Those of its deleted versions that it has freed, so that nobody could undelete them.
     public var freedVersions: [ModelReference] = []
+    /// The refs that its publish has moved without a record, as it did up to release 0.3.0.
+    package var impliedMoves: [AliasMove] = []
 
     init(_ rewind: UInt64, _ orphan: Orphan) throws(DecodeError) {
         self.rewind = rewind
@@ -59,7 +63,8 @@ public struct SiteOrphan: Sendable, Equatable {
             case .put(.user, let key, let value, _): changes.append(.put(Key(Array(key)), Array(value)))
             case .put(.system, let key, let value, _):
                 if let (name, entry) = try ModelLog.entry(key: key, value: value), let alias = entry.alias {
-                    changes.append(.alias(AliasMove(name: name, alias: alias, version: entry.version)))
+                    let isTag = try orphan.hasTag(alias, of: name)
+                    changes.append(.alias(AliasMove(name: name, alias: alias, version: entry.version, isTag: isTag)))
                 }
                 switch try AccessTable.Change(key: key, value: value) {
                 case .token(_, let token?)?: changes.append(.token(TokenInfo(token, at: orphan.time)))
@@ -70,13 +75,20 @@ public struct SiteOrphan: Sendable, Equatable {
                 }
                 guard let found = ModelName.decode(key) else { continue }
                 let record = try ModelRecord(decoding: value)
-                if record.state == .freed {
-                    freedVersions.append(ModelReference(name: found.name, version: found.version))
+                let stored = StoredVersion(
+                    name: found.name, version: found.version, record: record, publishedRevision: orphan.revision,
+                    modRevision: orphan.revision)
+                guard stored.origin.kind != .cache else { continue }
+                let model = ModelVersion(stored)
+                if record.state == .freed { freedVersions.append(model.reference) }
+                if record.origin == nil, record.state == .published, !record.isRetired {
+                    let ref = stored.origin.kind == .branch ? stored.oldTag : RefTable.latest
+                    if let ref, ref != found.version {
+                        impliedMoves.append(
+                            AliasMove(
+                                name: found.name, alias: ref, version: found.version, isTag: ref != RefTable.latest))
+                    }
                 }
-                let model = ModelVersion(
-                    StoredVersion(
-                        name: found.name, version: found.version, record: record, publishedRevision: orphan.revision,
-                        modRevision: orphan.revision))
                 // A version that has arrived as retired counts as a publish and a retirement.
                 if record.state == .published, record.isRetired {
                     var new = model

@@ -52,6 +52,8 @@ private struct OrphanedWrites {
         case .delete(let keys): values = values.filter { !keys.contains($0.key) }
         case .published(let version): versions[version.reference] = version
         case .deleted(let name, let version): versions[ModelReference(name: name, version: version)] = nil
+        // Every push moves `latest`, and its version speaks for it.
+        case .alias(let move) where move.alias == RefTable.latest: break
         case .alias(let move): aliases[ModelReference(name: move.name, version: move.alias)] = move.version
         case .token(let token): if token.state == .revoked { revoked.insert(token.id) }
         case .role, .rule: break
@@ -63,13 +65,14 @@ private struct OrphanedWrites {
     func lacking(in store: Store, _ consistency: ReadConsistency) async throws(HoldfastError) -> [String] {
         var lacking: [String] = []
         if !versions.isEmpty || !aliases.isEmpty {
-            let present = try await store.storedVersions(of: nil, consistency: consistency)
+            let present = try await store.models(includingDeleted: true, consistency: consistency)
             let roots = Set(present.map(\.root))
-            // A gateway can fetch the parts of a commit again.
-            lacking += versions.filter { !$1.isPartial && !roots.contains($1.root) }.map { "the version \($0.key)" }
+            lacking += versions.filter { !roots.contains($1.root) }.map { "the version \($0.key)" }
             for (alias, word) in aliases {
                 let root = versions[ModelReference(name: alias.name, version: word)]?.root
-                let named = present.first { $0.name == alias.name && $0.aliases.contains(alias.version ?? "") }
+                let named = present.first {
+                    $0.name == alias.name && ($0.aliases + $0.tags).contains(alias.version ?? "")
+                }
                 if root == nil ? named?.version != word : named?.root != root {
                     lacking.append("the move of the alias \(alias) to version \(word)")
                 }
