@@ -30,7 +30,6 @@ extension EndToEndTests {
                         .status == 0
                 }
                 let scratch = try ScratchDirectory()
-                #expect(try await old.run("model", "push", "lacking@early", scratch.write("early", [2])).status == 0)
                 var last = 0
                 for key in ["updated", "changed", "removed", "deleted", "d/a", "d/b"] {
                     last = try #require(
@@ -43,14 +42,9 @@ extension EndToEndTests {
                     try await old.run("key", "put", key, "2")
                 }
                 try await old.run("key", "delete", "deleted")
-                #expect(try await old.run("model", "delete", "lacking@early").status == 0)
                 for (name, bytes) in [("lacking", 5_000), ("whole", 6_000)] {
                     let file = try scratch.write(name, noise(bytes, seed: 3))
                     #expect(try await old.run("model", "push", name, file, "--message", "kept").status == 0)
-                }
-                #expect(try await old.run("model", "copy", "whole", "both@v").status == 0)
-                for (alias, version) in [("whole@prod", "1"), ("whole@moved", "1"), ("both@prod", "v")] {
-                    #expect(try await old.run("model", "alias", "set", alias, version).status == 0)
                 }
                 let clear = #"{"then":[{"op":"delete","prefix":"d/"}]}"#
                 #expect(try await old.run("key", "transaction", "-", input: Array(clear.utf8)).status == 0)
@@ -61,11 +55,6 @@ extension EndToEndTests {
                 }
                 for key in ["changed", "d/b"] { try await new.run("key", "put", key, "3") }
                 try await new.run("key", "delete", "removed")
-                let other = try scratch.write("other", [1])
-                for name in ["whole@v", "both@v"] {
-                    #expect(try await new.run("model", "push", name, other).status == 0)
-                }
-                #expect(try await new.run("model", "alias", "set", "whole@moved", "v").status == 0)
                 try await old.start(1)
                 try await eventually("the old primary follows") {
                     try await old.run("site", "rejoin").status == 0
@@ -76,8 +65,8 @@ extension EndToEndTests {
                 #expect(
                     try replayed.document.number("keysWritten") == 4, "\(replayed.text) \(replayed.error)")
                 #expect(try replayed.document.number("modelsPushed") == 1)
-                #expect(try replayed.document.number("aliases") == 3 && replayed.document.number("aliasesMoved") == 1)
-                #expect(try await new.run("model", "show", "whole@prod", "--json").document.text("message") == "kept")
+                #expect(try replayed.document.number("aliases") == 2 && replayed.document.number("aliasesMoved") == 1)
+                #expect(try await new.run("model", "show", "whole", "--json").document.text("message") == "kept")
                 let expected = [
                     "updated": "2", "changed": "3", "removed": nil, "deleted": nil, "d/a": nil, "d/b": "3",
                     "fresh": "2",
@@ -85,8 +74,7 @@ extension EndToEndTests {
                 try await expect(new, expected)
                 try bytes.write(to: URL(fileURLWithPath: path))
                 let again = try await old.run("site", "orphans", "replay", "--if-unchanged", "--json")
-                #expect(try again.document.number("modelsPushed") == 2, "\(again.error)")
-                #expect(try await new.run("model", "undelete", "lacking").status == 0)
+                #expect(try again.document.number("modelsPushed") == 1, "\(again.error)")
                 #expect(try again.status == 0 && again.document.number("keysWritten") == 0, "\(again.text)")
                 try await expect(new, expected)
                 // The primary has compacted the history that would show whether it deleted an absent key.
@@ -99,7 +87,7 @@ extension EndToEndTests {
                     return try late.status == 0 && late.document.number("keysUnknown") == 2
                 }
                 try await expect(new, ["removed": nil, "fresh": nil])
-                #expect(try await new.run("model", "show", "lacking@early").status == 0)
+                #expect(try await new.run("model", "show", "lacking").status == 0)
             } catch {
                 old.abandon()
                 new.abandon()

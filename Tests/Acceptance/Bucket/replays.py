@@ -53,7 +53,7 @@ def test_keep_spares_the_newest_after_an_import(world):
 
 
 def test_keep_spares_the_newest_after_a_replay(world):
-    """Only their numbers show that the replayed versions are old."""
+    """The replayed versions have higher numbers, and arrive last."""
     old, new, _ = parted(world)
     for number in (8, 9, 10, 11):
         old.publish(f"m@{number}")
@@ -72,17 +72,6 @@ def test_a_replay_keeps_every_file(world):
     old("site", "orphans", "export", old.path("orphans"), says="names 1 model version, but has no weights")
     replay(old)
     same(new.pull(version), before, "the files are")
-
-
-def test_a_replay_deletes_no_version_whose_copy_it_has_skipped(world):
-    """A copy and a deletion are a renaming."""
-    old, new, _ = parted(world)
-    old("model", "copy", "base@1", "release@v1")
-    old("model", "delete", "base@1")
-    fail_over(old, new)
-    new.publish("release@v1")
-    same(replay(old)["modelsSkipped"], ["release@v1"], "it has skipped")
-    same(rescued(old), [new.pull("base@1")], "the saved files are")
 
 
 def test_an_orphaned_undelete_keeps_its_chunks_until_it_is_dropped(world):

@@ -75,7 +75,8 @@ def test_dropping_orphans_asks_until_they_are_replayed(world):
     drop = ("site", "orphans", "drop", "--through", 10**15)
     said = old(*drop, status=2, says="--yes").text
     expect(all(each in said for each in ("only@1", "only@prod", "'key'", "token leaked")), said)
-    old("site", "orphans", "replay", "--if-unchanged")
+    old("site", "orphans", "replay", "--if-unchanged", status=3, says="alias set only prod 1 --if-absent")
+    new("model", "alias", "set", "only", "prod", "1")
     old(*drop, says="No orphans are left")
     old("site", "orphans", "list", says="no orphans")
 
