@@ -15,9 +15,7 @@ struct Sight: Sendable {
 
     init(of version: ModelVersion, as word: String, when home: ModelHome?) {
         (reference, root, self.home) = (version.reference, version.root, home)
-        // A commit is published before its alias moves.
-        let isOwnCommit = !version.isFetched && version.resolvable.ref == Resolver.branchPrefix + word
-        alias = isOwnCommit || version.aliases.contains(word) ? word : nil
+        alias = version.aliases.contains(word) ? word : nil
     }
 
     /// Whether a failover, a recovery or a lagging node may have undone it.

@@ -93,7 +93,7 @@ struct HubCommit: Encodable {
     var title: String
     var message: String
     var date: String
-    /// Only a commit of a Hub client names its author.
+    /// Empty if an earlier release has not recorded the author.
     var authors: [[String: String]] = []
     /// The title and the message as HTML.
     var formatted: [String: String]?
@@ -101,7 +101,7 @@ struct HubCommit: Encodable {
     init(_ version: ModelVersion) {
         let message = version.message.isEmpty ? "Version \(version.version)" : version.message
         self.init(version.commit, message: message, milliseconds: version.publishedMilliseconds)
-        authors = version.labels[Resolver.authorLabel].map { [["user": $0]] } ?? []
+        authors = version.author.map { [["user": $0]] } ?? []
     }
 
     /// The same with `formatted`.
@@ -156,7 +156,10 @@ struct HubRefs: Codable, Sendable {
             + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched(Resolver.branchPrefix))
         let first: [(name: String, commit: String)] = main.map { [(Resolver.main, $0)] } ?? []
         branches = refs(Resolver.branchPrefix, first + aliases.sorted { $0.name < $1.name } + others)
-        tags = refs(Resolver.tagPrefix, versions.map { (name: $0.tag, commit: $0.commit) } + theirTags)
+        let ownTags = versions.flatMap { version in
+            ([version.version] + version.tags).map { (name: $0, commit: version.commit) }
+        }
+        tags = refs(Resolver.tagPrefix, ownTags + theirTags)
         converts = upstream?.converts ?? refs("refs/convert/", fetched("refs/convert/"))
         pullRequests = upstream?.pullRequests ?? refs("refs/pr/", fetched("refs/pr/"))
     }

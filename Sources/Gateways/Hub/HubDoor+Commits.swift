@@ -23,7 +23,7 @@ extension HubDoor {
         var (found, open) = ([Int: HubCommit](), Array(nodes.indices))
         for (step, version) in line.prefix(Limits.searchedCommitsMax).enumerated() where !open.isEmpty {
             // Only the files of its parent show what a commit has changed.
-            let hasParent = version.labels[Resolver.parentLabel].map(Names.isWord) == true
+            let hasParent = version.origin.parent?.isEmpty == false
             if step + 1 < line.count ? line[step + 1].isDeleted : hasParent { break }
             let before = step + 1 < line.count ? try await catalog.snapshot(of: line[step + 1], as: caller).files : []
             let unchanged = try await offThePool { [open] in
@@ -46,37 +46,37 @@ extension HubDoor {
 
     private func ancestry(of snapshot: HubSnapshot, as caller: Store) async throws -> [ModelVersion] {
         guard let last = snapshot.version, !last.isFetched else { return [] }
-        let all = try await catalog.history(of: last.name, as: caller)?.versions ?? []
+        let all = try await catalog.read(as: caller) { try await $0.everyVersion(of: last.name, consistency: $1) }
         return all.filter { !$0.isPartial }.ancestry(of: last)
     }
 }
 
 extension [ModelVersion] {
-    /// Among the versions of one model, this one and those that it follows, also deleted ones. A tag is no commit of its own.
+    /// Among the versions of one model, this one and those that it follows, also deleted ones. A commit follows its parent,
+    /// and a push follows what was pushed or committed to `main` before. Neighbours with the same files are one commit.
     func ancestry(of last: ModelVersion) -> [ModelVersion] {
+        let isByTime = contains { $0.origin.isBroughtIn }
+        func age(_ version: ModelVersion) -> (UInt64, Revision) {
+            (isByTime ? version.publishedMilliseconds : 0, version.revision)
+        }
         let byWord = Dictionary(map { ($0.version, $0) }) { $1 }
-        // A tag of release 0.2.0 has no label. It is a version with a name and the content of an earlier one.
+        // A tag of release 0.2.0 looks like a push without an author. It has a name and the content of an earlier version.
         var seen: Set<String> = []
-        var main = sorted { $0.revision < $1.revision }.filter { $0.resolvable.ref == nil && !$0.isFetched }
-            .filter {
-                $0.isDeleted || seen.insert($0.commit).inserted || UInt64($0.version) != nil
-                    || $0.labels[Resolver.authorLabel] != nil
-            }
+        var main = sorted { age($0) < age($1) }.filter { $0.origin.kind == .push }
+            .filter { $0.isDeleted || seen.insert($0.commit).inserted || UInt64($0.version) != nil || $0.author != nil }
         var line: [ModelVersion] = []
         var next: ModelVersion? =
-            last.resolvable.ref != nil || main.contains(where: { $0.version == last.version })
+            last.origin.kind == .branch || main.contains(where: { $0.version == last.version })
             ? last : main.last { $0.root == last.root && !$0.isDeleted } ?? last
         while let version = next {
             if line.last?.commit == version.commit, !version.isDeleted { line.removeLast() }
-            if line.last?.commit != version.commit || version.isDeleted && version.resolvable.tag == nil {
-                line.append(version)
+            if line.last?.commit != version.commit || version.isDeleted { line.append(version) }
+            while main.last.map({ age($0) >= age(version) }) == true { main.removeLast() }
+            next = main.last
+            if let parent = version.origin.parent {
+                // Each step goes back in time. After a copy, the parent's name may mean a later version.
+                next = byWord[parent].flatMap { age($0) < age(version) ? $0 : nil }
             }
-            while main.last.map({ $0.revision >= version.revision }) == true { main.removeLast() }
-            // Each step goes back in time, whatever a label says.
-            next =
-                version.labels[Resolver.parentLabel].map {
-                    byWord[$0].flatMap { $0.revision < version.revision ? $0 : nil }
-                } ?? main.last
         }
         return line
     }

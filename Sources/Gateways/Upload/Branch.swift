@@ -3,8 +3,7 @@ internal import Holdfast
 
 /// A branch of a model: an alias. Without such an alias, `main` is `latest`.
 ///
-/// A commit to `main` makes no alias, so Hub clients go on seeing what `holdfast model push` publishes. A commit to
-/// an alias gets a label, and `latest` skips versions with that label.
+/// A commit to `main` makes no alias, so Hub clients go on seeing what `holdfast model push` publishes.
 struct Branch: Sendable {
     static let main = Resolver.main
 
@@ -13,7 +12,6 @@ struct Branch: Sendable {
         /// Nil before the first commit.
         var version: ModelVersion?
         var isAlias: Bool
-        var latest: ModelVersion?
     }
 
     /// One token's branch of one model, in any letter case.
@@ -48,7 +46,7 @@ struct Branch: Sendable {
             "The branch \(name) of \(author.name) was deleted or moved during this upload. Nothing was committed.")
     }
 
-    /// The version that has the branch's name, as an alias or as its own.
+    /// The version that the branch's name means: as an alias, as a tag, or as its own name.
     func named() async throws -> ModelVersion? { try await version(name) }
 
     private func version(_ word: String?) async throws -> ModelVersion? {
@@ -56,14 +54,13 @@ struct Branch: Sendable {
     }
 
     func head() async throws -> Head {
-        let latest = try await version(nil)
         guard let version = try await named() else {
-            return Head(version: isMain ? latest : nil, isAlias: false, latest: latest)
+            return Head(version: isMain ? try await version(nil) : nil, isAlias: false)
         }
-        guard version.version != name else {
-            throw Refusal(.badRequest, "\(version.reference) is a tag, which never changes. Name a branch.")
+        guard !version.isCalled(name) else {
+            throw Refusal(.badRequest, "\(author.name)@\(name) is a tag, which never changes. Name a branch.")
         }
-        return Head(version: version, isAlias: true, latest: latest)
+        return Head(version: version, isAlias: version.aliases.contains(name))
     }
 
     /// The files at a head, without their tensors.
@@ -86,38 +83,32 @@ struct Branch: Sendable {
             return false
         }
     }
+}
 
-    /// Moves the branch to a version that was just published. Returns false if it no longer stands at `head`.
-    func move(from head: Head, to version: ModelVersion) async throws -> Bool {
-        // The publish has moved `latest`. But somebody may have made `main` an alias just before.
-        if isMain, !head.isAlias, try await named()?.root ?? version.root == version.root { return true }
-        do throws(HoldfastError) {
-            let condition = head.version.map { ModelAlias.Condition.names($0.version) } ?? .absent
-            try await author.store.setAlias(
-                name, of: author.name, to: version.version, if: condition, allowIncomplete: true)
-            return true
-        } catch {
-            // A policy refuses with the same code.
-            guard error.code == .preconditionFailed, try await named()?.version != head.version?.version else {
-                throw error
-            }
-            return false
+extension ModelVersion {
+    /// Whether Hub clients know it by this tag. Its own name counts as one.
+    func isCalled(_ tag: String) -> Bool { version == tag || tags.contains(tag) }
+
+    /// Whether it is the copy that an earlier release has made for a tag.
+    var isCopyForTag: Bool { tags.contains(version) }
+}
+
+extension [ModelVersion] {
+    /// What a revision means to a write, among the listed versions of one model. The upstream has no say in it.
+    func version(at revision: String) -> ModelVersion? {
+        let (word, spelling) = (Resolver.word(of: revision), Resolver.spelling(of: revision))
+        let (mayBeTag, mayBeBranch) = (
+            !spelling.hasPrefix(Resolver.branchPrefix), !spelling.hasPrefix(Resolver.tagPrefix)
+        )
+        let digits = word.lowercased()
+        let pinned = digits.count < 7 ? [] : filter { $0.commit.hasPrefix(digits) }
+        let commit = Set(pinned.map(\.commit)).count == 1 ? pinned.max { $0.revision < $1.revision } : nil
+        // No ref takes a full commit ID over.
+        if let commit, Catalog.isCommit(word) { return commit }
+        if let named = first(where: { mayBeTag && $0.isCalled(word) || mayBeBranch && $0.aliases.contains(word) }) {
+            return named
         }
-    }
-
-    /// Whether a version is a whole number: at most 18 digits, without leading zeros.
-    static func isNumber(_ word: String) -> Bool { word.count <= 18 && UInt64(word).map { "\($0)" } == word }
-
-    /// A name for a version that sorts just behind this one; nil if it would be too long.
-    static func freeWord(after word: String, of author: Author) async throws -> String? {
-        let (stem, last) = Resolver.numbered(word) ?? (word, 0)
-        // The other site may have taken over since the request began.
-        let leap: UInt64 = try await author.store.home(of: author.name).leap ?? 0
-        for number in max(last + 1, leap)... {
-            let next = "\(stem)\(Resolver.versionInfix)\(number)"
-            guard Names.isWord(next) else { break }
-            if try await author.store.version(next, of: author.name) == nil { return next }
-        }
-        return nil
+        if mayBeBranch, word == Branch.main || word == "latest" { return first(where: \.isLatest) }
+        return revision == word ? commit : nil
     }
 }

@@ -1,10 +1,9 @@
-internal import Primitives
 internal import Holdfast
 internal import NIOHTTP1
 
 // Giving a model another name.
 extension HubUploads {
-    /// Copies all versions and aliases, and only then deletes the old ones. It moves no bytes.
+    /// Imports all versions, sets their refs, and only then deletes the old versions. It moves no bytes.
     func moveRepository(_ visit: Visit) async throws -> WebResponse {
         struct Move: Decodable {
             var fromRepo, toRepo: String
@@ -25,141 +24,66 @@ extension HubUploads {
         try await new.require("push", "pull")
         try await old.requireNotFetched(head: versions.first(where: \.isFetched))
         try await new.requireNotFetched()
-        guard try await catalog.versions(of: new.name, as: new.store).isEmpty,
-            try await !isNew(new, visit)
-        else {
+        guard try await catalog.versions(of: new.name, as: new.store).isEmpty, try await !isNew(new, visit) else {
             throw Self.exists("A model repository called \(new.name)")
-        }
-        // Readers of the new spelling get the old one until the first copy is there, and would then get the oldest version.
-        guard versions.count < 2 || old.name.lowercased() != new.name.lowercased() else {
-            throw Refusal(
-                .badRequest,
-                "During this move, readers of \(new.name) would get old versions. Stop them, move \(old.name) to a "
-                    + "third name, and from there to \(new.name).")
         }
         if versions.contains(where: { !$0.aliases.isEmpty }) {
             try await old.require("alias")
             try await new.require("alias")
         }
-        // A task of its own, so that a lost connection does not leave half of the model under each name.
-        try await Task {
-            try await copy(markingLostMain(in: versions, of: old), of: old, to: new)
-            let moved = Set(versions.map(Copy.init))
-            guard Set(try await catalog.versions(of: new.name, as: new.store).map(Copy.init)) == moved else {
-                throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
-            }
-            guard !versions.isEmpty else { return }
-            let (deletion, lateHead) = try await delete(versions, of: old, copiedTo: new.name)
-            // A concurrent move back to the old name may have deleted the copies. Both moves check after deleting, so at
-            // least one of them notices, and undeletes its source.
-            let held = try await catalog.versions(of: new.name, as: new.store)
-            let roots = Dictionary(held.map { ($0.version, $0.root) }) { $1 }
-            guard moved.allSatisfy({ roots[$0.version] == $0.root }) else {
-                for version in versions { try await old.store.undeleteModel(version.reference) }
-                throw Refusal(
-                    .conflict,
-                    "\(new.name) has lost versions during the move, so \(old.name) stays. Set its aliases again.")
-            }
-            try await LateChanges(versions: versions, held: held, old: old, new: new).carryOver(
-                after: deletion, lateHead: lateHead)
-        }.value
+        for version in versions {
+            // A deleted version comes back with what was said of it then.
+            guard let taken = try await new.store.version(version.version, of: new.name), taken.isDeleted,
+                (taken.root, taken.message, taken.labels) != (version.root, version.message, version.labels)
+                    || taken.retired && !version.retired
+            else { continue }
+            throw Self.usedUp(taken)
+        }
+        if !versions.isEmpty {
+            // A task of its own, so that a lost connection does not leave half of the model under each name.
+            try await Task {
+                try await copy(versions, of: old, to: new)
+                try await delete(versions, of: old, copiedTo: new)
+            }.value
+        }
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(for: new) }
-    }
-
-    /// The new name knows nothing of a `main` that was deleted or lost, so it would read as empty there. The parent `/`
-    /// says that `main` had a commit.
-    private func markingLostMain(in versions: [ModelVersion], of old: Author) async throws -> [ModelVersion] {
-        guard case .empty = Resolver.meaning(of: Branch.main, among: versions.map(\.resolvable), wasPushed: true)
-        else { return versions }
-        if let history = try await catalog.history(of: old.name, as: old.store),
-            case .empty = history.meaning(of: Branch.main),
-            try await catalog.vouchesForEmptyMain(of: history, as: old.store)
-        {
-            return versions
-        }
-        return versions.map { version in
-            var marked = version
-            if !version.resolvable.hasParent { marked.labels[Resolver.parentLabel] = "/" }
-            return marked
-        }
-    }
-
-    /// Deletes the versions under the old name. It refuses if somebody has deleted or retired one during the copying.
-    /// A version that was committed meanwhile stays.
-    ///
-    /// - Returns: also the latest version, if somebody else has deleted it just before.
-    private func delete(_ versions: [ModelVersion], of old: Author, copiedTo name: String) async throws
-        -> (ModelDeletion, lateHead: String?)
-    {
-        var head = try await latest(of: old)?.version
-        let left = try await catalog.versions(of: old.name, as: old.store)
-        guard Set(versions.flatMap(\.aliases)).isSubset(of: left.flatMap(\.aliases)),
-            Set(versions.map(Copy.init)).isSubset(of: left.map(Copy.init))
-        else {
-            throw Refusal(
-                .conflict,
-                "Something of \(old.name) was deleted, retired or moved during the move, so the move has stopped. "
-                    + "\(name) has all versions as they were before. Compare both with: holdfast model list")
-        }
-        // A deletion of many versions may be refused halfway, so from here on the move is finished in any case.
-        var lateHead: String?
-        while true {
-            do throws(HoldfastError) {
-                let deletion = try await old.store.delete(
-                    versions, of: old.name, now: false, force: true,
-                    ifLatest: head)
-                return (deletion, lateHead)
-            } catch {
-                guard error.code == .preconditionFailed else { throw error }
-                let now = try await latest(of: old)?.version
-                guard now != head else { throw error }
-                if lateHead == nil, let own = versions.latest?.version,
-                    try await old.store.version(own, of: old.name)?.isDeleted != false
-                {
-                    lateHead = own
-                }
-                head = now
-            }
-        }
-    }
-
-    private func latest(of author: Author) async throws -> ModelVersion? {
-        try await author.store.version("latest", of: author.name).flatMap { $0.name == author.name ? $0 : nil }
     }
 
     /// What a version and its copy have in common.
     private struct Copy: Hashable {
         let version, root: String
-        let isRetired: Bool
+        let isRetired, isLatest: Bool
+        let aliases, tags: [String]
 
         init(_ model: ModelVersion) {
-            (version, root, isRetired) = (model.version, model.root, model.retired && model.resolvable.tag == nil)
+            (version, root, isRetired, isLatest) = (model.version, model.root, model.retired, model.isLatest)
+            (aliases, tags) = (model.aliases, model.tags.filter { $0 != model.version })
         }
     }
 
-    /// Copies a whole model. After a failure, the copies stay: another process may make the same move, and rely on them.
+    /// Copies a whole model. Each ref is set once, after the last import, so readers never get an older version.
     private func copy(_ versions: [ModelVersion], of source: Author, to target: Author) async throws {
-        for version in versions {
-            guard let taken = try await target.store.version(version.version, of: target.name), taken.isDeleted else {
-                continue
-            }
-            try Self.requireUndeletable(taken, as: version, ref: version.resolvable.ref)
-            guard taken.message == version.message, taken.labels == version.labels else {
-                throw Self.usedUp(taken)
-            }
-        }
+        let store = target.store.withTimeout(milliseconds: Limits.pushMilliseconds)
         var hasCopied = false
-        let roots = Dictionary(versions.map { ($0.version, $0.root) }) { $1 }
         do {
             for version in versions {
-                try await copy(version, to: target, behind: roots)
-                hasCopied = true
-                if version.retired {
-                    try await target.store.retire(ModelReference(name: target.name, version: version.version))
+                let reference = ModelReference(name: target.name, version: version.version)
+                if case .taken = try await store.importVersion(
+                    version, from: source.store, as: reference, revives: true)
+                {
+                    throw Refusal(.conflict, "Somebody has published \(reference) meanwhile.")
                 }
-                for alias in version.aliases { try await copy(alias, naming: version.version, to: target) }
-                if version.aliases.contains(Branch.main) { try await yieldMain(at: version, of: target, behind: roots) }
+                hasCopied = true
+                if version.retired { try await store.retire(reference) }
+            }
+            // `latest` comes first. If somebody has committed to the new name, no alias `main` then hides that commit.
+            if let latest = versions.first(where: \.isLatest) {
+                try await set("latest", to: latest.version, of: target)
+            }
+            for copy in versions.map(Copy.init) {
+                for alias in copy.aliases { try await set(alias, to: copy.version, of: target) }
+                for tag in copy.tags { try await set(tag, to: copy.version, of: target, isTag: true) }
             }
         } catch  where hasCopied {
             var refusal = Refusal(error)
@@ -170,46 +94,41 @@ extension HubUploads {
         }
     }
 
-    /// Copies a version, unless it would take the place of somebody else's commit on `main`.
-    ///
-    /// - Parameter roots: those of the versions that move, by their names.
-    private func copy(_ version: ModelVersion, to target: Author, behind roots: [String: String]) async throws {
-        while true {
-            let head = try await latest(of: target)
-            if let head, roots[head.version] != head.root {
-                throw Refusal(.conflict, "Somebody has published \(head.reference) meanwhile.")
-            }
-            let condition = head.map { ModelAlias.Condition.names($0.version) } ?? .absent
-            do {
-                return try await copy(
-                    version, as: version.version, message: version.message, labels: version.labels, to: target,
-                    ifLatest: condition, isRetired: version.retired)
-            } catch let error as HoldfastError where error.code == .preconditionFailed {
-                // A policy refuses with the same code.
-                guard try await latest(of: target)?.version != head?.version else { throw error }
-            }
-        }
-    }
-
-    /// Takes the copy of the alias `main` back if it hides a commit that has come just before.
-    private func yieldMain(at version: ModelVersion, of target: Author, behind roots: [String: String]) async throws {
-        guard let head = try await latest(of: target), roots[head.version] != head.root else { return }
+    /// Makes a ref, unless another process has done so for the same move.
+    private func set(_ ref: String, to version: String, of target: Author, isTag: Bool = false) async throws {
         do throws(HoldfastError) {
-            try await target.store.deleteAlias(Branch.main, of: target.name, if: .names(version.version))
+            if isTag {
+                try await target.store.tag(version, of: target.name, as: ref)
+            } else {
+                try await target.store.setAlias(ref, of: target.name, to: version, if: .absent, allowIncomplete: true)
+            }
         } catch {
-            // That commit has come after the alias, and has moved it.
-            guard error.code == .preconditionFailed else { throw error }
-        }
-        throw Refusal(.conflict, "Somebody has published \(head.reference) meanwhile.")
-    }
-
-    private func copy(_ alias: String, naming version: String, to target: Author) async throws {
-        do throws(HoldfastError) {
-            try await target.store.setAlias(alias, of: target.name, to: version, if: .absent, allowIncomplete: true)
-        } catch {
-            guard error.code == .preconditionFailed,
-                try await target.store.version(alias, of: target.name)?.version == version
+            guard [.preconditionFailed, .alreadyExists].contains(error.code),
+                let taken = try await target.store.version(ref, of: target.name)
             else { throw error }
+            if taken.version != version { throw Refusal(.conflict, "\(target.name)@\(ref) names another version.") }
         }
+    }
+
+    /// Deletes the versions under the old name, if both names still have just these. A commit that comes even later stays.
+    private func delete(_ versions: [ModelVersion], of old: Author, copiedTo new: Author) async throws {
+        let moved = Set(versions.map(Copy.init))
+        for author in [new, old] {
+            guard Set(try await catalog.versions(of: author.name, as: author.store).map(Copy.init)) != moved else {
+                continue
+            }
+            throw Refusal(
+                .conflict,
+                "\(author.name) has changed during the move, so the move has deleted nothing. Compare \(old.name) and "
+                    + "\(new.name) with: holdfast model list")
+        }
+        _ = try await old.store.delete(versions, of: old.name, now: false, force: true)
+        // A concurrent move back to the old name may have deleted the copies. Both moves check after deleting, so at
+        // least one of them notices, and undeletes its source.
+        let held = try await catalog.versions(of: new.name, as: new.store)
+        let roots = Dictionary(held.map { ($0.version, $0.root) }) { $1 }
+        if moved.allSatisfy({ roots[$0.version] == $0.root }) { return }
+        for version in versions { try await old.store.undeleteModel(version.reference) }
+        throw Refusal(.conflict, "\(new.name) has lost versions during the move, so \(old.name) stays.")
     }
 }

@@ -19,11 +19,8 @@ struct HubUploads: Sendable {
 
     init(directory: String, logger: Logger) { (self.logger, spool) = (logger, Spool(directory: directory)) }
 
-    /// Resolves a revision as a read would, which may ask the upstream.
-    typealias Look = (_ revision: String, Author) async throws -> Void
-
     /// Nil if the request is for no such route.
-    func answer(_ visit: Visit, look: Look) async throws -> WebResponse? {
+    func answer(_ visit: Visit) async throws -> WebResponse? {
         let (path, method) = (visit.path, visit.method)
         switch (method, path) {
         case (.POST, ["api", "repos", "create"]): return try await createRepository(visit)
@@ -50,7 +47,7 @@ struct HubUploads: Sendable {
         case (.GET, "xet-write-token"): return try await beginXet(visit, to: try await branch(word, of: name, visit))
         case (.POST, "commit"): return try await commit(visit, to: try await branch(word, of: name, visit))
         case (.PUT, "settings"): return try await changeSettings(of: name, visit)
-        case (.POST, "branch"): return try await createBranch(word, of: name, visit, look: look)
+        case (.POST, "branch"): return try await createBranch(word, of: name, visit)
         case (.DELETE, "branch"): return try await deleteBranch(word, of: name, visit)
         case (.POST, "tag"): return try await createTag(at: word, of: name, visit)
         case (.DELETE, "tag"): return try await deleteTag(word, of: name, visit)
@@ -152,9 +149,9 @@ struct HubUploads: Sendable {
             let commit = try await queue.parse(try await visit.request.body.collect(upTo: Limits.commitBytesMax))
             return try await queue.holding(commit.changes.count * Limits.commitChangeBytes) {
                 try await premises.requireCurrentReads(before: branch)
-                var committer = Committer(
-                    commit, to: branch, hadHead: target.head.version != nil, premises: premises, spool: spool,
-                    logger: logger)
+                let committer = Committer(
+                    commit: commit, branch: branch, hadHead: target.head.version != nil, premises: premises,
+                    spool: spool)
                 return try await queue.inTurn(of: name) { try await committer.run() }
             }
         }

@@ -117,10 +117,9 @@ struct Premises: Sendable {
         var isStale = false
         let answers = standbyAnswers.value.filter { $0.key.isOf(author) && .now < $0.value.until }
         guard !answers.isEmpty else { return }
-        let history = try await catalog.history(of: author.name, as: author.store)
+        let versions = try await catalog.versions(of: author.name, as: author.store)
         for (read, heard) in answers {
-            var present = HubUploads.emptyCommit
-            if case .version(let version) = history?.meaning(of: read.branch) { present = version.commit }
+            let present = versions.version(at: read.branch)?.commit ?? HubUploads.emptyCommit
             standbyAnswers.update { $0[read] = nil }
             if present != heard.commit { isStale = true }
         }
