@@ -25,7 +25,7 @@ struct ModelShow: AsyncParsableCommand {
         if global.json { return StandardOutput.json(ModelDocument(found, ownBytes: own, copies: copies)) }
         let version = found.version
         StandardOutput.line("\(version.reference)\(version.retired ? " (retired)" : "")")
-        let facts = [
+        let facts: [(String, String)] = [
             ("incomplete", version.incomplete ?? ""),
             ("aliases", version.aliases.joined(separator: ", ")),
             ("tags", version.tags.joined(separator: ", ")),
