@@ -1,4 +1,4 @@
-package import Primitives
+internal import Primitives
 package import HoldfastBase
 internal import NIOCore
 package import ReplicaCore
@@ -121,9 +121,14 @@ package struct BackupContents: Codable, Sendable {
         package var name: String
         package var version: String
         package var aliases: [String]
+        /// Releases before 0.4.0 leave these four out. `tags` is nil for none, and `latest` is true or nil.
+        package var tags: [String]?
+        package var latest: Bool?
+        package var origin: VersionOrigin?
+        package var time: UInt64?
         package var notes: VersionNotes
         package var deleted: Bool
-        /// True if it can never be `latest`. Earlier releases leave this out.
+        /// True if `latest` passes over it. Earlier releases leave this out.
         package var retired: Bool?
         package var root: Digest
         /// The number of its upload.
@@ -152,7 +157,17 @@ package struct BackupContents: Codable, Sendable {
             self.chunks = chunks
         }
 
-        package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: notes.labels) }
+        package var knownOrigin: VersionOrigin {
+            origin ?? VersionOrigin(name: name, version: version, labels: notes.labels, isRetired: retired == true)
+        }
+        package var knownTags: [String] { origin == nil ? early.tags : tags ?? [] }
+        /// Whether users know it as a version. All else is only saved and restored with the whole cluster.
+        package var isListed: Bool { !isOrphan && knownOrigin.kind != .cache }
+        var early: EarlySavedVersion {
+            EarlySavedVersion(
+                name: name, version: version, aliases: aliases, labels: notes.labels, root: root.hex, order: order,
+                isDeleted: deleted, isRetired: retired == true)
+        }
         /// Higher for a version that was published later. The numbers of uploads can go back at a failover.
         package var order: UInt64 { published ?? upload }
         package var isOrphan: Bool { name.isEmpty }

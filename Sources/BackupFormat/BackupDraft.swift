@@ -96,22 +96,32 @@ package struct BackupDraft: Sendable {
         let orphans = try ModelReader.kept(at: state, rows: rows).map(\.record).filter {
             !named.contains($0.uploadNumber)
         }
-        var aliases: [String: RefTable] = [:]
+        var refs: [String: (table: RefTable, latest: String?)] = [:]
         for name in Set(all.map(\.name)) {
-            aliases[name] = try ModelReader.refs(of: name, at: state.revision, rows: rows)
+            refs[name] = (
+                try ModelReader.refs(of: name, at: state.revision, rows: rows),
+                try ModelReader.latest(of: name, at: ReadPoint(state), rows: rows)?.version
+            )
         }
-        let kept = all.filter { $0.record.state != .freed }.map { ($0.name, $0.version, $0.record) }
-        let revisions = Dictionary(all.map { ($0.record.upload, $0.publishedRevision) }, uniquingKeysWith: max)
-        return (kept + orphans.map { ("", "", $0) }).map { name, version, record in
+        func describe(_ record: ModelRecord, as stored: StoredVersion?) -> (BackupContents.Version, ModelRecord) {
+            let own = refs[stored?.name ?? ""]
+            let naming = own?.table.naming(stored?.version ?? "") ?? []
             var described = BackupContents.Version(
-                name: name, version: version, aliases: aliases[name]?.naming(version).map(\.name) ?? [],
-                notes: record.notes,
-                deleted: record.isDeleted || name.isEmpty, root: record.root, upload: record.uploadNumber,
+                name: stored?.name ?? "", version: stored?.version ?? "",
+                aliases: naming.filter { !$0.isTag }.map(\.name), notes: record.notes,
+                deleted: record.isDeleted || stored == nil, root: record.root, upload: record.uploadNumber,
                 bytes: record.bytes, files: record.files, chunks: record.chunks)
-            described.published = name.isEmpty ? nil : revisions[record.upload]
+            (described.origin, described.time) = (stored?.origin ?? VersionOrigin(), record.time)
+            described.published = stored?.publishedRevision
+            var tags = naming.filter(\.isTag).map(\.name)
+            if own?.table.since == nil, let tag = stored?.oldTag { tags = [tag] }
+            if !tags.isEmpty { described.tags = tags }
+            if let stored, own?.latest == stored.version { described.latest = true }
             if record.isRetired { described.retired = true }
             return (described, record)
         }
+        return all.filter { $0.record.state != .freed }.map { describe($0.record, as: $0) }
+            + orphans.map { describe($0, as: nil) }
     }
 
     /// The chunks of the versions that an earlier backup of the same timeline does not have.
@@ -127,7 +137,7 @@ package struct BackupDraft: Sendable {
     }
 
     private mutating func countVersions() {
-        manifest.versions = versions.count { !$0.version.deleted && $0.chunks != nil }
+        manifest.versions = versions.count { $0.version.isListed && !$0.version.deleted && $0.chunks != nil }
     }
 
     /// The bytes of a chunk or a piece, not checked.

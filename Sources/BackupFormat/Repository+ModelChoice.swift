@@ -13,7 +13,7 @@ extension Repository {
         guard let name = point.model else { return RestorePoint(backup: own[own.count - 1].id) }
         let reference = try ModelReference(parsing: name)
         let ancestors = own.compactMap(\.succeeds).first?.owners ?? []
-        var (isPartlyFetched, isOnlyListed, hasOtherVersions) = (false, false, false)
+        var (isOnlyListed, hasOtherVersions) = (false, false)
         var sibling: String?
         // In an older backup, an alias or `latest` may mean another version.
         var meant: BackupContents.Version?
@@ -38,11 +38,8 @@ extension Repository {
                     try await requireOneMeaning(of: version, in: backup, among: siblings + all, catalog)
                     return RestorePoint(backup: backup.id)
                 }
-                let saved = contents.versions.filter { $0.name == reference.name && $0.list != nil }
-                if !saved.isEmpty { hasOtherVersions = true }
-                if !saved.isEmpty, saved.allSatisfy({ $0.fetched?.isPartial == true }) { isPartlyFetched = true }
-                if contents.versions.contains(where: { $0.name == reference.name && $0.list == nil }) {
-                    isOnlyListed = true
+                for version in contents.versions where version.name == reference.name && version.isListed {
+                    if version.list == nil { isOnlyListed = true } else { hasOtherVersions = true }
                 }
             } catch {
                 guard error.isDamage else { throw error }
@@ -58,12 +55,6 @@ extension Repository {
             throw HoldfastError(
                 .notFound,
                 "No backup has \(reference), which last meant \(meant). Try that name, or an older version. \(advice)")
-        }
-        if isPartlyFetched {
-            throw HoldfastError(
-                .notFound,
-                "The backups have only single files that were fetched for \(reference), and these are no version. "
-                    + "Fetch the model again: holdfast model import hf://\(reference.name)")
         }
         let hint = isOnlyListed ? " Some leave that model out. \(advice)" : ""
         throw HoldfastError(
@@ -100,40 +91,19 @@ extension Repository {
 }
 
 extension BackupContents {
-    /// The version that a reference means, even if the backup lacks its bytes. Retired and deleted versions count last.
+    /// The version that a reference means, even if the backup lacks its bytes. Deleted versions count last.
     package func version(_ reference: ModelReference) -> Version? {
-        let own = versions.filter { $0.name == reference.name && $0.fetched?.isPartial != true }
-        if own.isEmpty,
-            let home = versions.last(where: { $0.name == reference.name && $0.fetched?.sameAs != nil })?.fetched?.sameAs
-        {
-            var fetched = self
-            fetched.versions.removeAll { $0.name != home || $0.fetched == nil || $0.fetched?.sameAs != nil }
-            return fetched.version(ModelReference(name: home, version: reference.version))
+        guard versions.allSatisfy({ $0.origin != nil }) else {
+            return EarlySavedVersion.find(reference.name, reference.version, among: versions.map(\.early))
+                .map { versions[$0] }
         }
-        guard let word = reference.version, word != RefTable.latest else {
-            let main = own.filter { $0.notes.labels[Resolver.refLabel] == nil || $0.fetched != nil }
-            let partial = versions.filter { $0.name == reference.name && $0.fetched?.isPartial == true }
-            func latest(among some: [Version]) -> Version? {
-                let all = (some.allSatisfy(\.deleted) ? some : some.filter { !$0.deleted }) + partial
-                let known = all.map {
-                    Resolver.Version(
-                        name: $0.name, word: $0.version, labels: $0.notes.labels, order: $0.order,
-                        isDeleted: $0.deleted && $0.fetched?.isPartial == true,
-                        isRetired: false)
-                }
-                // A backup lists the versions in their order.
-                return Resolver.latest(among: known) { _, _ in true }.map { all[$0] }
-            }
-            // A fetched commit is retired with all its copies.
-            let retired = Set(main.filter { $0.retired == true && !$0.deleted }.compactMap(\.fetched?.commit))
-            return latest(among: main.filter { $0.retired != true && !retired.contains($0.fetched?.commit ?? "") })
-                ?? latest(among: main)
+        let own = versions.filter { $0.name == reference.name && $0.isListed }
+        let word = reference.version ?? RefTable.latest
+        let named = own.filter { $0.version == word || ($0.aliases + $0.knownTags).contains(word) }
+        guard named.isEmpty, [RefTable.latest, RefTable.main].contains(word) else {
+            return named.first { !$0.deleted } ?? named.last { $0.version == word }
         }
-        // Moving a Hub tag creates a new version. A backup does not record which of these was deleted last.
-        let named = own.filter {
-            $0.version == word || $0.aliases.contains(word)
-                || $0.fetched == nil && $0.notes.labels[Resolver.refLabel] == Resolver.tagPrefix + word
-        }
-        return named.first { !$0.deleted } ?? (named.allSatisfy { $0.root == named[0].root } ? named.first : nil)
+        guard own.allSatisfy(\.deleted) else { return own.first { $0.latest == true } }
+        return own.filter { $0.knownOrigin.kind != .branch }.max { $0.order < $1.order }
     }
 }

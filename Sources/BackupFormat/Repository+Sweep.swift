@@ -324,7 +324,7 @@ extension Repository {
         let others = catalog.backups.filter { $0.id != backup.id && verdicts[$0.id]?.damage == nil }
         var versions: [BackupContents.Version] = []
         do throws(HoldfastError) {
-            versions = try await contents(of: backup).versions.filter { $0.list != nil && !$0.deleted }
+            versions = try await contents(of: backup).versions.filter { $0.list != nil && $0.isListed && !$0.deleted }
         } catch {
             // Nothing can be restored without that object.
             return error.isDamage

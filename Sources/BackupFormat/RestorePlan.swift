@@ -118,14 +118,8 @@ package struct RestorePlan: Codable, Sendable {
     /// The warnings for an extract of this version, or nil. `name` is what the caller has typed.
     package func warning(extracting version: BackupContents.Version, as name: ModelReference) -> String? {
         var texts = warning(at: base.revision).map { [$0] } ?? []
-        if hasLaterWrites == true,
-            name.version != version.version
-                || version.notes.labels[Resolver.refLabel]?.hasPrefix(Resolver.tagPrefix) == true
-        {
+        if hasLaterWrites == true, name.version != version.version {
             texts.append("In that backup, \(name) means \(version.label). It may have meant another version later.")
-        }
-        if version.retired == true {
-            texts.append("\(version.label) was retired. A version that an extract publishes can become the latest.")
         }
         return texts.isEmpty ? nil : texts.joined(separator: " ")
     }

@@ -379,7 +379,8 @@ struct Restoration: Sendable {
             if version.isOrphan, !isWhole { result.lacksOrphan = true }
             if version.deleted, !version.isOrphan, !isWhole { deleted.append(version.label) }
             guard !version.deleted else { continue }
-            if isWhole { result.versions += 1 } else { result.damagedVersions.append(version.label) }
+            if !isWhole { result.damagedVersions.append(version.label) }
+            if isWhole, version.isListed { result.versions += 1 }
         }
         result.bytes = progress.now.bytes
     }

@@ -33,12 +33,6 @@ extension Store {
         return await readableManifest(of: found)
     }
 
-    /// The version that `target` names, if it has the files of `model` with other cuts.
-    func twin(of model: ModelVersion, at target: ModelReference) async throws(HoldfastError) -> ModelVersion? {
-        guard model.bytes > ModelLimits.chunkBytesMax, let found = try await pullable(target) else { return nil }
-        return await isTwin(found, of: model, from: chunkSource) ? found : nil
-    }
-
     /// Whether a version of this store has the files of another store's version, with other cuts.
     package func isTwin(_ own: ModelVersion, of other: ModelVersion, in store: Store) async -> Bool {
         await isTwin(own, of: other, from: store.chunkSource)
@@ -84,19 +78,4 @@ extension ModelVersion {
     package func mayBeTwin(of other: ModelVersion) -> Bool {
         root != other.root && (bytes, files) == (other.bytes, other.files) && bytes > ModelLimits.chunkBytesMax
     }
-}
-
-/// The chunks of one version in a backup.
-struct BackupChunks: ChunkSource {
-    let reader: any BackupReader
-    let references: [ObjectReference]
-
-    func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
-        guard let reference = references.last(where: { $0.hash == id }) else {
-            throw HoldfastError(.notFound, "The backup does not name the chunk \(id.hex).")
-        }
-        return try await reader.read(reference.name, bytesMax: BackupLimits.chunkBytesMax)
-    }
-
-    func localFile(of id: ChunkID) -> String? { nil }
 }

@@ -14,6 +14,10 @@ enum CopiesRequests {
     static let leaving = Request("node.leaving", LeavingQuestion.self, answers: LeavingReport.self, for: .members)
     /// What does your site have, if it has this history?
     static let site = Request("site.copies", SiteCopiesQuestion.self, answers: CopiesReport.self, for: .otherSite)
+    /// Fetch this chunk from the other site, unless this site has it.
+    static let fetch = Request(
+        "site.fetchChunk", ChunkName.self, answers: Nothing.self, for: .cluster(.snapshot), at: .leader,
+        isOfPrimary: true)
 
     /// How long a node waits for the other site, which may wait a second for its own members.
     static let sitePatience = TimeAmount.milliseconds(2_500)
@@ -51,8 +55,22 @@ enum CopiesRequests {
                 report.through = min(report.through, try await call.parts.undeletedThrough(since: asked.position))
                 return report
             },
+            .task(fetch) { (asked, call) async throws(HoldfastError) in
+                guard let peer = call.parts.state.now.site.peer else {
+                    throw HoldfastError(.notFound, "The cluster has no second site.")
+                }
+                let services = call.parts.services
+                try await services.answering { () throws(Refusal) in
+                    try await services.gather([asked.id], from: peer, isEarly: false)
+                }
+                return Nothing()
+            },
         ]
     }
+}
+
+struct ChunkName: Codable, Sendable {
+    var id: ChunkID
 }
 
 struct SiteCopiesQuestion: Codable, Sendable {
@@ -97,7 +115,7 @@ extension NodeParts {
                         try ModelReader.resolve(name: one.name, version: one.version, rows: rows).map { [$0] } ?? []
                     } else {
                         try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
-                            .filter { $0.fetched?.isPartial != true }
+                            .filter { $0.origin.kind != .cache }
                     }
                 var found = Whereabouts(
                     versions: all.filter { !$0.record.isDeleted || isForOtherSite && $0.record.state == .deleted },

@@ -173,7 +173,8 @@ struct BackupExtract: AsyncParsableCommand {
         commandName: "extract",
         abstract: "Restore a model or some keys from a backup into the cluster.",
         discussion: """
-            A model comes from the newest backup that has it. If its version was deleted, it gets the next number.
+            A version comes from the newest backup that has it, and keeps its name. No alias moves, and 'latest' only \
+            in a model that has none. To undo a deletion with its aliases, use 'holdfast model undelete'.
 
             Keys come from the newest backup, or from a point in time. They replace the current values, and no key is \
             deleted.
@@ -259,6 +260,12 @@ struct BackupExtract: AsyncParsableCommand {
         if result.hasOtherFiles == true {
             return ["Nothing was extracted, because \(target) exists. It has OTHER files than \(source) in the backup."]
         }
+        var refs = result.becameLatest == true ? ["The model had no latest version, so \(target) is that now."] : []
+        if let commands = result.commands {
+            let place = GlobalOptions.placeWords(in: CommandLine.arguments).map(Shell.word)
+            refs.append("To let the names that it has in the backup mean it here too, type:")
+            refs += commands.map { "  " + ([$0] + place).joined(separator: " ") }
+        }
         if result.added == 0 {
             return [
                 "The cluster has \(source) already" + (source == target ? "." : ", as \(target).")
@@ -267,15 +274,9 @@ struct BackupExtract: AsyncParsableCommand {
                         : dryRun
                             ? " This would send any bytes that it lacks."
                             : " None of its bytes is missing now: any that it lacked came from the backup.")
-            ]
+            ] + refs
         }
-        if dryRun { return ["This would publish \(source) from backup \(result.backup) as a version of \(target)."] }
-        let aliases =
-            result.aliases.isEmpty
-            ? []
-            : [
-                "In the backup it has these aliases, which are not set again: \(result.aliases.joined(separator: ", "))."
-            ]
-        return ["Published \(source) from backup \(result.backup) as \(target)."] + aliases
+        if dryRun { return ["This would publish \(source) from backup \(result.backup) as \(target)."] }
+        return ["Published \(source) from backup \(result.backup) as \(target)."] + refs
     }
 }

@@ -5,9 +5,9 @@ internal import Holdfast
 struct KeepOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Then delete all but the newest N versions. Those with an alias or a follower stay.", valueName: "n"))
+            "Then delete all but the last N pushes. Those with an alias, a tag or a follower stay.", valueName: "n"))
     var keep: Int?
-    @Flag(help: "With --keep: free their bytes at once. Nobody can undelete them.")
+    @Flag(help: "With --keep: free their bytes at once.")
     var now = false
 
     func validate() throws {

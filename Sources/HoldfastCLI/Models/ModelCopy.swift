@@ -8,7 +8,7 @@ struct ModelCopy: AsyncParsableCommand {
         abstract: "Copy a version to another name. It takes no space.",
         discussion: """
             The copy has the files and the labels of the original, and deduplication stores the files only once. The \
-            copy stays when the original is deleted.
+            copy stays when the original is deleted. It becomes 'latest' only in a model that has none.
 
             Example:
               holdfast model copy all-minilm@1 acme/search

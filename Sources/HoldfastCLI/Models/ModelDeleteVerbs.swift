@@ -21,9 +21,9 @@ struct ModelDelete: AsyncParsableCommand {
     var model: ModelArgument
     @Flag(help: "Delete all versions of the model.")
     var all = false
-    @Flag(help: "Free the bytes at once. This cannot be undone.")
+    @Flag(help: "Free the bytes at once. An undelete then needs another copy, such as a backup.")
     var now = false
-    @Flag(help: "Also delete the aliases that name the version.")
+    @Flag(help: "Also delete the aliases and tags that name the version.")
     var force = false
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
@@ -34,10 +34,6 @@ struct ModelDelete: AsyncParsableCommand {
             try await $0.deleteModel(reference, all: all, now: now, force: force)
         }
         if global.json { StandardOutput.json(DeletionDocument(deletion)) } else { deletion.print() }
-        guard deletion.leavesFiles else { return }
-        StandardError.text(
-            "WARNING: Single files of \(deletion.name) stay. To erase them, delete their commit by its ID with --now "
-                + "once no other commit is partly fetched. See: holdfast model list --partial")
     }
 }
 
@@ -47,8 +43,10 @@ struct ModelUndelete: AsyncParsableCommand {
         commandName: "undelete",
         abstract: "Bring a deleted version back.",
         discussion: """
-            This works until the bytes are freed, usually for a day. A name without a version means all its deleted \
-            versions. Deleted aliases do not come back.
+            It gets its name back, and the aliases, tags and 'latest' that nobody has moved since. Once its bytes are \
+            freed, they come from the other site, the bucket or a backup.
+
+            A name without a version means all that are not freed yet, or else those that were deleted last.
 
             Example:
               holdfast model list --deleted
@@ -59,7 +57,8 @@ struct ModelUndelete: AsyncParsableCommand {
         var name: String
         var versions: [String]
         var unavailable: [String]?
-        var stillDeleted: [String]?
+        /// Where the bytes of freed versions came from, by version.
+        var sources: [String: String]?
     }
 
     @OptionGroup
@@ -69,28 +68,35 @@ struct ModelUndelete: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
-        let (versions, left, lost) = try await global.withStore { store in
-            let versions = try await store.undeleteModel(reference)
-            let left = try await store.deletions(ofCommitIn: reference)
-            return (versions, left, await Self.unavailable(among: versions, of: reference.name, in: store))
+        var sources: [String: UndeleteSource] = [:]
+        let (versions, lost) = try await global.withStore { store in
+            let versions = try await store.undeleteModel(reference) { sources[$0] = $1 }
+            return (versions, await Self.unavailable(among: versions, of: reference.name, in: store))
         }
         if global.json {
             StandardOutput.json(
                 Document(
-                    name: reference.name, versions: versions, unavailable: lost, stillDeleted: left.isEmpty ? nil : left
-                ))
+                    name: reference.name, versions: versions, unavailable: lost,
+                    sources: sources.isEmpty ? nil : sources.mapValues(Self.word)))
         } else {
             StandardOutput.line("Undeleted \(words(for: versions, of: reference.name)).")
-        }
-        for word in left {
-            let rest = ["\(reference.name)@\(word)"] + GlobalOptions.placeWords(in: CommandLine.arguments)
-            StandardError.text(
-                "WARNING: Another fetch of this commit stays deleted, with its branches. To undelete it too: "
-                    + "holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")
+            for version in versions {
+                guard let source = sources[version] else { continue }
+                StandardOutput.line("The bytes of \(reference.name)@\(version) came from \(source).")
+            }
         }
         guard let lost, !lost.isEmpty else { return }
         StandardError.text(
             "WARNING: \(words(for: lost, of: reference.name)) cannot be pulled now. See: holdfast status")
+    }
+
+    private static func word(for source: UndeleteSource) -> String {
+        switch source {
+        case .nodes: "nodes"
+        case .otherSite: "site"
+        case .bucket: "bucket"
+        case .backup: "backup"
+        }
     }
 
     /// The versions that no node can give. Nil if the cluster does not tell, which does not undo the undelete.
@@ -188,8 +194,8 @@ extension ModelDeletion {
                 "If the second site has a bucket, run 'holdfast bucket purge --erased' there to erase its copy.")
         }
         guard freedAfterMilliseconds != nil else { return }
-        let target = undoWord.map { "\(name)@\($0)" } ?? name
-        if undoWord == nil {
+        let target = versions.count == 1 ? "\(name)@\(versions[0])" : name
+        if versions.count > 1 {
             StandardOutput.line("An undelete without a version also brings back what was deleted earlier.")
         }
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)

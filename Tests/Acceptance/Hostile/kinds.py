@@ -368,6 +368,7 @@ MESSAGES = [
     named("node.copies"),
     named("node.leaving", node=1, members=[1, 2, 3], index=1),
     named("site.copies"),
+    named("site.fetchChunk", id=CHUNK.hex()),
     named("model.copies", name="hostile", version="1", revision=1),
     named("node.events", marks=[1, 1]),
     named("cluster.events", sinceMilliseconds=1, limit=1),

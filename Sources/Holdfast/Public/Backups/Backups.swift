@@ -79,7 +79,7 @@ public struct Backups: Sendable {
             return BackupDetails(
                 backup: catalog.backups.first { $0.id == base.id } ?? BackupSummary(base),
                 rowBytes: try SnapshotManifest.decode(contents.state.bytes).bytes,
-                versions: contents.versions.filter { !$0.name.isEmpty }.map {
+                versions: contents.versions.filter(\.isListed).map {
                     BackupDetails.Version(
                         name: $0.name, version: $0.version, aliases: $0.aliases, root: $0.root.hex, bytes: $0.bytes,
                         isDeleted: $0.deleted, isLeftOut: $0.list == nil)

@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// How something is taken out of a backup.
 public struct ExtractOptions: Sendable {
-    /// Another name for the model, with or without a version, or another prefix for the keys.
+    /// Another name for the model, or for the model and the version, or another prefix for the keys.
     public var newName: String?
     /// Leaves alone what the cluster has: a model with a version of this name, or a key that exists.
     public var isIfAbsent = false
@@ -23,12 +23,18 @@ public struct ExtractResult: Codable, Sendable {
     public var backup: String
     /// The version in the backup.
     public var source: String?
-    /// The version that it is in the cluster. In a dry run, a new version has no number.
+    /// The version that it is in the cluster.
     public var target: String?
     /// True if `target` exists with different files, so that `isIfAbsent` skipped the extract. Nil otherwise.
     public var hasOtherFiles: Bool?
     /// The aliases that named the version. They are not set again.
     public var aliases: [String] = []
+    /// The tags that named the version, or nil. They are not set again.
+    public var tags: [String]?
+    /// True if the model had no `latest`, and has got this version as that. Nil otherwise.
+    public var becameLatest: Bool?
+    /// The commands that would let `latest`, the aliases and the tags name it as in the backup. Nil if none is needed.
+    public var commands: [String]?
     /// How many keys or versions were added.
     public var added = 0
     /// How many keys got another value.
@@ -45,211 +51,77 @@ public struct ExtractResult: Codable, Sendable {
 
 // Taking a part of a backup into a cluster that runs.
 extension Store {
-    /// Publishes a version from a backup. It keeps its name, unless that was deleted: it then gets the next number. If the
-    /// cluster has the version, this only brings back bytes that the cluster has lost.
+    /// Publishes a version from a backup under its own name, also if that was deleted, with its time and its author. If
+    /// the cluster has the version, this only brings back bytes that the cluster has lost.
+    ///
+    /// It moves no ref. But a model without `latest` gets this version as that, if it was `latest` in the backup, or
+    /// if it is a push and the model is new here.
     ///
     /// - Parameter backup: nil for the newest backup that has the version.
+    /// - Throws: `alreadyExists` if the name means other content.
     public func extract(
         model: ModelReference, from backups: Backups, backup: String? = nil,
         _ options: ExtractOptions = ExtractOptions(),
         progress: Backups.Progress? = nil
     ) async throws(HoldfastError) -> ExtractResult {
-        var point = RestorePoint(backup: backup)
-        (point.isBackupAlone, point.model) = (true, model.description)
         let renamed = try options.newName.map(ModelReference.init(parsing:))
-        return try await backups.reading(point, progress: progress) { (restoration) throws(HoldfastError) in
-            let id = restoration.plan.base.id
+        return try await backups.reading(RestorePoint(having: model, backup: backup), progress: progress) {
+            (restoration) throws(HoldfastError) in
             let contents = try await restoration.contents()
-            guard var version = contents.version(model), let list = version.list else {
-                throw HoldfastError(
-                    .notFound, "Backup \(id) does not have \(model). See what it has with: holdfast backup show \(id)")
-            }
-            var target = renamed ?? ModelReference(name: version.name, version: version.version)
-            let staysFetched =
-                FetchedVersion(name: target.name, version: target.version ?? "", labels: version.notes.labels) != nil
-            if renamed != nil, !staysFetched {
+            var (saved, incoming) = try await restoration.version(model, in: contents)
+            let target = ModelReference(name: renamed?.name ?? saved.name, version: renamed?.version ?? saved.version)
+            if target != incoming.version.reference {
                 // Like a copy, it is on no branch of its source.
-                (version.notes.labels[Resolver.refLabel], version.notes.labels[Resolver.parentLabel]) = (nil, nil)
-            } else if let fetched = version.fetched {
-                let left = contents.versions.filter { $0.name == version.name }
-                    .compactMap { each in
-                        each.fetched.map { (order: each.order, version: $0, isDeleted: each.deleted) }
-                    }
-                version.notes.labels.merge(fetched.labels(leaving: left, joining: [])) { $1 }
+                incoming.placement = Placement(
+                    importing: VersionOrigin(author: saved.knownOrigin.author), publishedAt: incoming.placement.time)
             }
-            let ref = version.notes.labels[Resolver.refLabel]
-            var result = ExtractResult(backup: id, source: version.label, aliases: version.aliases)
-            result.warning = restoration.plan.warning(extracting: version, as: model)
-            let present = try await versions(of: target.name)
-            if let main = contents.version(ModelReference(name: version.name, version: Resolver.main)),
-                main.root != version.root,
-                !present.contains(where: { ($0.aliases + [$0.version]).contains(Resolver.main) })
-            {
-                result.warn(
-                    "In this backup, Hub clients get \(main.label) as main. Extract that, and set the alias main.")
-            }
-            let same = try await standIn(for: version, of: contents, among: present, renamed: renamed)
-            // A tag that has moved stays where it is.
-            let named =
-                present.last { (target.version ?? $0.version) == $0.version }
-                ?? present.last { $0.resolvable.tag != nil && $0.resolvable.ref == ref }
-            let folder = version.notes.labels[Part.label]
-            if let folder, let kept = same ?? (target.version == nil ? nil : named), !kept.isIn(folder: folder) {
-                result.warn("\(kept.reference) is not in the folder '\(folder)'. For that, extract with --as.")
-            }
-            if same == nil, let named, named.resolvable.ref == ref, target.version != nil || named.isIn(folder: folder),
-                try await isTwin(named, of: version, restoration)
-            {
-                if !options.isIfAbsent, try await !isWhole(named) {
-                    throw HoldfastError(
-                        .corrupted,
-                        "\(named.reference) lacks some bytes, and the backup has its files in other chunks. Extract "
-                            + "the files under a new name with --as. Then pull them, and push them as \(named.reference)."
-                    )
-                }
-                (result.target, result.unchanged) = (named.reference.description, 1)
+            incoming.repairs = !options.isIfAbsent
+            var result = ExtractResult(
+                backup: restoration.plan.base.id, source: saved.label, target: target.description,
+                aliases: saved.aliases, tags: saved.knownTags.isEmpty ? nil : saved.knownTags)
+            result.warning = restoration.plan.warning(extracting: saved, as: model)
+            let outcome =
+                options.isDryRun
+                ? try await self.outcome(of: incoming, as: target) : try await importVersion(incoming, as: target)
+            switch outcome {
+            case .added, nil: result.added = 1
+            case .present: result.unchanged = 1
+            case .taken(let other) where options.isIfAbsent && !other.isDeleted:
+                (result.unchanged, result.hasOtherFiles) = (1, true)
                 return result
-            }
-            if let kept = options.isIfAbsent ? named ?? same : options.isDryRun ? same : nil {
-                (result.target, result.unchanged) = (kept.reference.description, 1)
-                if kept.root != version.root.hex { result.hasOtherFiles = true }
-                return result
-            }
-            if let same { target = named?.root == same.root ? named?.reference ?? target : same.reference }
-            if same == nil, let named, target.version != nil {
-                throw HoldfastError(
-                    .alreadyExists, "\(named.reference) exists with other content. Choose another name with --as.")
-            }
-            (result.target, result.added, result.unchanged) = (target.name, same == nil ? 1 : 0, same == nil ? 0 : 1)
-            let home = try await home(of: target.name)
-            // S3, followers and the command line take the exact name first.
-            if staysFetched, present.isEmpty, home.wasPushed, !home.pushed.contains(target.name) {
+            case .taken(let other):
                 throw HoldfastError(
                     .alreadyExists,
-                    "Somebody has pushed \(target.name) in another letter case, and this fetched commit would hide "
-                        + "that model. Choose another name with --as.")
+                    "\(target) \(other.isDeleted ? "was deleted, and had" : "exists with") other content. Choose another "
+                        + "name with --as NAME@VERSION.")
             }
-            if !home.wasPushed, home.fetched != nil, !staysFetched, same == nil {
-                result.warn("This counts as a push, so \(target.name) no longer follows its upstream.")
-            }
-            if same == nil, let folder, present.contains(where: { $0.isIn(folder: folder) }) {
-                result.warn(
-                    "This becomes the newest version of the folder '\(folder)', so a job will load it from there.")
-            }
-            if options.isDryRun { return result }
-            let chunks = try await restoration.reader.chunks(in: list)
-            let before = try await self.version(RefTable.latest, of: target.name)
-            // Hub clients read a model that was fetched in part, although it has no latest version.
-            let wasPartial = before == nil && home.fetched != nil
-            let made = try await publish(version, chunks, as: target, mayRenumber: renamed?.version == nil, restoration)
-            result.target = made.reference.description
-            let wantsLatest = (model.version ?? RefTable.latest) == RefTable.latest && renamed?.version == nil
-            if let text = await warning(extracting: made, asLatest: wantsLatest, after: before, wasPartial: wasPartial)
-            {
-                result.warn(text)
-            }
+            guard !options.isDryRun else { return result }
+            let wasLatest = contents.version(ModelReference(name: saved.name))?.label == saved.label
+            try await settle(target, of: incoming, wasLatest: wasLatest, &result)
             return result
         }
     }
 
-    /// Whether a version of the cluster has the files of one in a backup, with other cuts.
-    private func isTwin(
-        _ own: ModelVersion, of version: BackupContents.Version, _ restoration: Restoration
-    ) async throws(HoldfastError) -> Bool {
-        var other = own
-        (other.root, other.bytes, other.files) = (version.root.hex, version.bytes, Int(clamping: version.files))
-        guard own.mayBeTwin(of: other), let list = version.list else { return false }
-        let chunks = BackupChunks(reader: restoration.reader, references: try await restoration.reader.chunks(in: list))
-        return await isTwin(own, of: other, from: chunks)
-    }
-
-    /// The version of the cluster that makes a new one needless: the same one, or what an earlier extract has made of it.
-    private func standIn(
-        for version: BackupContents.Version, of contents: BackupContents, among present: [ModelVersion],
-        renamed: ModelReference?
-    ) async throws(HoldfastError) -> ModelVersion? {
-        let (root, ref) = (version.root.hex, version.notes.labels[Resolver.refLabel])
-        let taken = renamed == nil ? try await self.version(version.version, of: version.name) : nil
-        // A revert has the files of an earlier version. If that stood in, the version between them would stay `latest`.
-        let earlier = Set(
-            contents.versions.filter { $0.name == version.name && $0.order < version.order }.map(\.root.hex))
-        let overtaken = present.filter { $0.resolvable.ref == ref && $0.root != root && earlier.contains($0.root) }
-        let floor: Revision = earlier.contains(root) ? overtaken.map(\.revision).max() ?? 0 : 0
-        return present.last { other in
-            guard other.root == root else { return false }
-            if other.version == (renamed == nil ? version.version : renamed?.version) { return true }
-            guard other.isIn(folder: version.notes.labels[Part.label]) else { return false }
-            // A tag does not stand in for the commit with its content, nor the other way round.
-            guard renamed?.version == nil, other.resolvable.ref == ref || other.isFetched else { return false }
-            if other.resolvable.tag != nil { return true }
-            if renamed != nil { return other.revision > floor }
-            if other.isFetched || version.fetched != nil { return other.fetchedCommit == version.fetched?.commit }
-            return other.revision > floor && taken.map { !$0.isDeleted || $0.revision < other.revision } == true
-        }
-    }
-
-    /// Says so if an extract has given `latest` other files, or if it was meant to and has not.
-    private func warning(extracting made: ModelVersion, asLatest: Bool, after before: ModelVersion?, wasPartial: Bool)
-        async -> String?
-    {
-        let latest: ModelVersion?
-        do throws(HoldfastError) {
-            latest = try await version(RefTable.latest, of: made.name)
-        } catch {
-            return "It is not known which version is the latest now. \(error.message)"
-        }
-        if asLatest, latest?.root != made.root {
-            return "\(made.reference) is not the latest version in this cluster, so readers must name it."
-        }
-        if wasPartial, latest?.version == made.version {
-            return
-                "The latest version is now \(made.reference). Hub clients may get it in place of a partly fetched commit."
-        }
-        guard let before, before.root != made.root, latest?.version == made.version else { return nil }
-        return "The latest version is now \(made.reference), and was \(before.reference)."
-    }
-
-    private func versions(of name: String) async throws(HoldfastError) -> [ModelVersion] {
-        try NameRules.check(name)
-        return try await models(named: name)
-    }
-
-    private func publish(
-        _ version: BackupContents.Version, _ chunks: [ObjectReference], as target: ModelReference, mayRenumber: Bool,
-        _ restoration: Restoration
-    ) async throws(HoldfastError) -> ModelVersion {
-        let totals = UploadTotals(bytes: version.bytes, files: Int(clamping: version.files), chunks: chunks.count)
-        let unnumbered = ModelReference(name: target.name)
-        return try await uploading(
-            chunks.map(\.hash), to: unnumbered, bytes: version.bytes, notes: version.notes,
-            placement: Placement(importing: VersionOrigin(), publishedAt: nil)
-        ) {
-            (plane, upload) throws(HoldfastError) in
-            let lacking = try await plane.lacking(in: upload, count: chunks.count, checksFiles: true).map {
-                (chunks[$0], $0)
-            }
-            try await restoration.copy(lacking) { (chunk, bytes) throws(HoldfastError) in
-                try await plane.send(upload, ordinal: chunk.place, id: chunk.reference.hash, bytes: bytes)
-            }
-            var (word, number) = (target.version, UInt64(1))
-            while true {
-                do throws(HoldfastError) {
-                    return try await plane.publish(
-                        upload, name: target.name, version: word, root: version.root, totals: totals)
-                } catch {
-                    // The name of a deleted version is never used again.
-                    guard error.code == .alreadyExists, mayRenumber, let taken = word,
-                        try await self.version(taken, of: target.name) != nil
-                    else { throw error }
-                    // With a plain number, a fetched version would count as pushed, and gateways would fetch no more.
-                    number += 1
-                    let isTag = version.notes.labels[Resolver.refLabel]?.hasPrefix(Resolver.tagPrefix) == true
-                    if isTag { number = max(number, try await self.home(of: target.name).leap ?? 0) }
-                    word =
-                        version.fetched.map { "\($0.commit).\(number)" }
-                        ?? (isTag ? "\(version.version)\(Resolver.versionInfix)\(number)" : nil)
-                }
-            }
+    /// Gives a model without `latest` the extracted version, and says what else differs from the backup.
+    private func settle(
+        _ target: ModelReference, of incoming: IncomingVersion, wasLatest: Bool, _ result: inout ExtractResult
+    ) async throws(HoldfastError) {
+        let all = try await versions(ModelFilter(name: target.name, includesFreed: true), .linearizable)
+        guard let made = all.first(where: { $0.reference == target }) else { return }
+        let isNewModel = all.count == 1 && made.origin.kind == .push
+        if wasLatest || isNewModel, try await adoptLatest(made) { result.becameLatest = true }
+        var aliases = result.aliases.filter { !made.aliases.contains($0) }
+        if wasLatest, !made.isLatest, result.becameLatest == nil { aliases.append(RefTable.latest) }
+        let tags = (result.tags ?? []).filter { !made.tags.contains($0) && $0 != made.version }
+        let commands =
+            aliases.map { "holdfast model alias set \(made.name) \($0) \(made.version)" }
+            + tags.map { "holdfast model alias set \(made.name) \($0) \(made.version) --tag" }
+        result.commands = commands.isEmpty ? nil : commands
+        guard let folder = incoming.version.folder else { return }
+        if !made.isIn(folder: folder) {
+            result.warn("\(target) is not in the folder '\(folder)'. For that, extract with --as.")
+        } else if result.added == 1, all.count(where: { !$0.isDeleted && $0.isIn(folder: folder) }) > 1 {
+            result.warn("This becomes the newest version of the folder '\(folder)', so a job will load it from there.")
         }
     }
 

@@ -14,7 +14,7 @@ package enum VersionImport: Sendable {
 }
 
 /// A version whose content exists somewhere, and how to bring it in.
-struct IncomingVersion {
+struct IncomingVersion: Sendable {
     /// Its message and labels become those of the new version.
     var version: ModelVersion
     var chunks: any ChunkSource
@@ -25,8 +25,7 @@ struct IncomingVersion {
     var repairs = false
     /// Whether a version of this cluster keeps the chunks, so that none has to be sent.
     var isStored = false
-    /// Hears how many chunks will be read.
-    var willRead: @Sendable (Int) -> Void = { _ in }
+    var progress = BackupMeter()
     let upload = UploadID(.random(in: 1 ... .max), .random(in: 0 ... .max))
 
     /// It keeps its origin and its time.
@@ -128,12 +127,13 @@ extension Store {
             doubt: { await source.doubt(ids[$0]) },
             write: { (ordinal, bytes) throws(HoldfastError) in
                 try await plane.send(upload, ordinal: ordinal, id: ids[ordinal], bytes: bytes)
+                incoming.progress.add(bytes.readableBytes)
             })
         return try await plane.uploading(ids, in: upload, to: target, bytes: model.bytes) { () throws(HoldfastError) in
             // The question makes a sole voter check its files. The publish then misses a damaged one, unless it is repaired.
             let lacking = try await plane.lacking(in: upload, count: ids.count, checksFiles: !incoming.isStored)
             if !incoming.isStored {
-                incoming.willRead(lacking.count)
+                incoming.progress.begin(lacking.count)
                 try await copy.copy(lacking)
             }
             return try await plane.publish(
@@ -175,5 +175,13 @@ extension RoutedUploads {
             }
             throw failure
         }
+    }
+}
+
+extension ModelVersion {
+    /// Why an import cannot have a name that means this version.
+    func refusal(as target: ModelReference) -> HoldfastError {
+        guard target.version == version else { return HoldfastError(Refusal.isAlias(name, target.version ?? "")) }
+        return HoldfastError(isDeleted ? Refusal.wasDeleted(name, version) : Refusal.hasOtherContent(name, version))
     }
 }
