@@ -19,6 +19,8 @@ extension Condition {
         case .standbyStuck: plain.text = "The standby cannot copy the next change. \(hiddenDetails)"
         case .followersFailing: plain.text = "Some followers report an error. \(hiddenDetails)"
         case .followersLagging: plain.text = "Some followers lag behind their alias. \(hiddenDetails)"
+        case .followersHeld:
+            (plain.text, plain.command) = ("Some followers wait until a Hub upload is deployed. \(hiddenDetails)", nil)
         case .rolloutFailed: (plain.text, plain.command) = ("A rollout has failed. \(hiddenDetails)", nil)
         case .siteDrillFailed: plain.text = "The last drill failed. \(hiddenDetails)"
         default: break

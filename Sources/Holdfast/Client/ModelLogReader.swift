@@ -15,6 +15,7 @@ struct ModelLogReader: Sendable {
     private var readThrough: Revision?
     private var watch: WatchReader?
 
+    /// - Parameter resolving: each page also says what followers of this word serve.
     init(
         _ store: Store, _ name: String, from revision: Revision? = nil, resolving: String? = nil,
         _ consistency: ReadConsistency
@@ -22,7 +23,8 @@ struct ModelLogReader: Sendable {
         self.store = store
         history = store.router.history
         question = ModelLogQuestion(
-            name: name, after: revision.map { ModelLog.Place(revision: $0) }, isNewestFirst: false, resolving: resolving
+            name: name, after: revision.map { ModelLog.Place(revision: $0) }, isNewestFirst: false,
+            resolving: resolving, withRollout: resolving == nil ? nil : true
         )
         self.consistency = consistency
     }
@@ -49,40 +51,16 @@ struct ModelLogReader: Sendable {
         let request = WatchRequest(keys: .prefix(ModelLog.keys(of: question.name)), space: .system, from: revision &+ 1)
         let reader = watch.take() ?? WatchReader(router: store.router, request: request, timeout: store.timeout)
         do throws(HoldfastError) {
-            // A retirement moves `latest`, and is not in the history.
-            let newest = try await Self.watching(briefly: question.resolving == RefTable.latest) {
-                () async throws -> Revision? in
-                while let changes = try await reader.nextPage() {
-                    if let newest = changes.last?.keyValue.revision, newest > revision { return newest }
-                }
-                return nil
+            while let changes = try await reader.nextPage() {
+                guard let newest = changes.last?.keyValue.revision, newest > revision else { continue }
+                (consistency, watch) = (.atLeast(newest), reader)
+                return
             }
-            if let newest { (consistency, watch) = (.atLeast(newest), reader) }
         } catch {
             // The next read tells whether the revisions were only compacted, or lost.
             guard error.code == .compacted else { throw error }
             var pause = RetryPause()
             await pause.wait()
-        }
-    }
-
-    /// Runs a watch. A brief one is cancelled after ten seconds and gives nil, so that its caller reads the present again.
-    static func watching(briefly: Bool, _ watch: @escaping @Sendable () async throws -> Revision?)
-        async throws(HoldfastError) -> Revision?
-    {
-        do {
-            guard briefly else { return try await watch() }
-            return try await withThrowingTaskGroup(of: Revision?.self) { group in
-                group.addTask { try await watch() }
-                group.addTask {
-                    _ = await Router.sleeps(.seconds(10))
-                    return nil
-                }
-                defer { group.cancelAll() }
-                return try await group.next() ?? nil
-            }
-        } catch {
-            throw HoldfastError(wrapping: error)
         }
     }
 }

@@ -4,9 +4,9 @@ internal import ModelFiles
 internal import NIOCore
 internal import ReplicaCore
 
-/// Tells a `Switcher` which versions `ALIAS` and `ALIAS-next` name, and how far their rollout has come.
+/// Tells a `Switcher` which version the followers of an alias serve, which they prepare, and how far a rollout has come.
 ///
-/// It reads both, and then watches the model's history. A move to a version that it knows needs no request. After any
+/// It reads them, and then watches the model's history. A move to a version that it knows needs no request. After any
 /// failure it reads the present again, so it never depends on old revisions.
 ///
 /// Invariant: only a linearizable answer can take it to a lower revision. Then the old one was of another history.
@@ -37,12 +37,11 @@ struct AliasTracker {
                 readAt = .now()
                 await switcher.pursue(goal)
                 // What the name means may change in the history of another spelling, which is not watched.
-                // A retirement moves `latest`, and is in no history. A standby may get no more moves.
+                // A standby may get no more moves.
                 // A rollout may have been lost in a recovery, before anybody writes that down.
                 let isBrief =
-                    goal.mayBeStale || goal.named == nil || tracker.model != model || alias == RefTable.latest
-                    || goal.rollout != nil
-                rollback = try await ModelLogReader.watching(briefly: isBrief) { [tracker, goal] in
+                    goal.mayBeStale || goal.named == nil || tracker.model != model || goal.rollout != nil
+                rollback = try await Self.watching(briefly: isBrief) { [tracker, goal] in
                     try await goal.rollout == nil ? tracker.watch(store, from: goal) : tracker.awaitWave(store, goal)
                 }
                 pause.reset()
@@ -66,6 +65,26 @@ struct AliasTracker {
         return nil
     }
 
+    /// Runs a watch. A brief one is cancelled after ten seconds and gives nil, so that its caller reads the present again.
+    private static func watching(briefly: Bool, _ watch: @escaping @Sendable () async throws -> Revision?)
+        async throws(HoldfastError) -> Revision?
+    {
+        do {
+            guard briefly else { return try await watch() }
+            return try await withThrowingTaskGroup(of: Revision?.self) { group in
+                group.addTask { try await watch() }
+                group.addTask {
+                    _ = await Router.sleeps(.seconds(10))
+                    return nil
+                }
+                defer { group.cancelAll() }
+                return try await group.next() ?? nil
+            }
+        } catch {
+            throw HoldfastError(wrapping: error)
+        }
+    }
+
     private func renewedStore() async -> Store? {
         do {
             return try await options.renewStore?()
@@ -80,7 +99,7 @@ struct AliasTracker {
         async throws(HoldfastError) -> FollowerPlan.Goal
     {
         var goal = try await read(from: store, after: seen, in: history)
-        guard goal.named == nil else { return goal }
+        guard goal.named == nil, goal.hubMove == nil else { return goal }
         let (asked, home) = (model, try await store.home(of: model, consistency: .atLeast(goal.revision)))
         guard let other = home.fallback, other != asked else { return goal }
         model = other
@@ -120,12 +139,7 @@ struct AliasTracker {
         } else {
             goal.absence = try await absence(at: page, in: store)
         }
-        if let rollout = page.rollout {
-            (goal.rollout, goal.next) = (rollout, page.rolledOut)
-        } else if let nextAlias = FollowerReport.nextAlias(of: alias) {
-            let next = try await resolve(nextAlias, .atLeast(page.revision)).resolved
-            goal.next = next?.isDeleted == false ? next : nil
-        }
+        (goal.ref, goal.hubMove, goal.rollout, goal.next) = (page.ref, page.hubMove, page.rollout, page.rolledOut)
         if seen > 0, page.revision < seen || Leaps.isFar(page.revision, above: seen) {
             await switcher.notice(
                 "The cluster has had a failover, a recovery or a restore, and may have lost moves of \(model)@\(alias). "
@@ -136,6 +150,7 @@ struct AliasTracker {
 
     /// Why the alias names nothing.
     private func absence(at page: ModelLogPage, in store: Store) async throws(HoldfastError) -> HoldfastError {
+        if let move = page.hubMove { return HoldfastError(.notFound, move.message) }
         if let found = page.resolved {
             return HoldfastError(Refusal.isDeleted(model, found.version, isFreed: found.freedAfterMilliseconds == nil))
         }
@@ -147,7 +162,7 @@ struct AliasTracker {
                 + "See what happened with: holdfast model log \(model)")
     }
 
-    /// Returns when the record of the rollout changes. Every move of the two aliases changes it too.
+    /// Returns when the record of the rollout changes. Every move of the alias changes it too.
     private func awaitWave(_ store: Store, _ goal: FollowerPlan.Goal) async throws(HoldfastError) -> Revision? {
         let request = WatchRequest(keys: .key(Rollout.key(model, alias)), space: .system, from: goal.revision + 1)
         let reader = WatchReader(router: store.router, request: request, timeout: store.timeout)
@@ -155,12 +170,11 @@ struct AliasTracker {
         return nil
     }
 
-    /// Passes on moves until one needs a read. Returns its revision if the alias was rolled back.
+    /// Passes on moves to known versions, until anything else happens to the model. Returns its revision if the alias was rolled back.
     private func watch(_ store: Store, from first: FollowerPlan.Goal) async throws(HoldfastError) -> Revision? {
         var goal = first
         let request = WatchRequest(keys: .prefix(ModelLog.keys(of: model)), space: .system, from: goal.revision + 1)
         let reader = WatchReader(router: store.router, request: request, timeout: store.timeout)
-        let nextAlias = FollowerReport.nextAlias(of: alias) ?? ""
         let known = [goal.named, goal.next].compactMap(\.self)
         while let changes = try await reader.nextPage() {
             var (moved, needsRead) = (goal, false)
@@ -172,21 +186,18 @@ struct AliasTracker {
                 } catch {
                     throw HoldfastError(error, ModelLogEntry.codedName)
                 }
-                let version = known.first { $0.version == entry.version }
-                if entry.alias == alias {
+                moved.revision = entry.revision
+                let isMove = entry.alias == goal.ref ?? alias
+                if isMove {
                     moved.isRestored = entry.kind == .aliasRolledBack
                     moved.isRollback = moved.isRollback || moved.isRestored
                 }
-                switch entry.alias {
-                case alias where version != nil: (moved.named, moved.absence) = (version, nil)
-                case nextAlias where entry.version == nil: moved.next = nil
-                // A move of `ALIAS-next` may begin a rollout.
-                case alias, nextAlias: needsRead = true
-                // After a failover, a known name may be published again with other content.
-                case nil where alias == RefTable.latest || alias == entry.version || version != nil: needsRead = true
-                default: continue
+                // A Hub commit moves a ref to a new version, so never to a known one.
+                guard isMove, let version = known.first(where: { $0.version == entry.version }) else {
+                    needsRead = true
+                    continue
                 }
-                moved.revision = entry.revision
+                (moved.named, moved.absence, moved.next, moved.hubMove) = (version, nil, nil, nil)
             }
             if needsRead { return moved.isRollback ? moved.revision : nil }
             guard moved.revision != goal.revision else { continue }

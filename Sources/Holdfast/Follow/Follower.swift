@@ -11,8 +11,10 @@ internal import ReplicaCore
 ///     if event.kind == .ready || event.kind == .switched, let path = event.path { load(path) }
 /// }
 /// ```
-/// It builds each version beside the old one, checks it, and switches by one rename. It also prepares the version that
-/// `ALIAS-next` names. Whatever fails, the version in force stays, and the follower tries again.
+/// It builds each version beside the old one, checks it, and switches by one rename. It also prepares the version of a
+/// rollout or of `setAliasTogether`. Whatever fails, the version in force stays, and the follower tries again.
+///
+/// It takes no version to which a Hub client has moved the alias, until somebody sets the alias to that version.
 public final class Follower: Sendable {
     /// How a follower works.
     public struct Options: Sendable {

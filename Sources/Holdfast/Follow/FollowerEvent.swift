@@ -6,7 +6,7 @@ public struct FollowerEvent: Sendable, Hashable {
         case ready
         /// Another version is in force.
         case switched
-        /// The version of `ALIAS-next` is on disk.
+        /// The version of a rollout, or of a move together, is on disk.
         case prepared
         /// A version is being fetched. This comes at most five times a second.
         case progress

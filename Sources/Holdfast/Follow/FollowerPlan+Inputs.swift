@@ -12,6 +12,9 @@ extension FollowerPlan {
         }
         let (old, before) = (wanted, goal)
         (goal, problem) = (new, new.absence)
+        if let move = new.hubMove, move != before?.hubMove {
+            if let absence = new.absence { reportedCodes.remove(absence.code) } else { tell(.notice, move.message) }
+        }
         // Keeps (8). A rollout's ID is the revision of its start.
         if identity == nil, let rollout = new.rollout, rollout.id <= position.revision {
             identity = position.identity ?? settings.unsavedIdentity

@@ -22,11 +22,13 @@ extension FollowerPlan {
         var checkedAt: Time?
         /// A rollout leaves the follower out while this is nil.
         var identity: FollowerPosition.Identity?
+        /// The node looks this up itself, with the report that a change brings about.
+        var hubMove: HubMove?
     }
 
     var status: Status {
         var status = Status(current: isMisplaced || isRemoved ? nil : disk.current, behindSince: behindSince)
-        status.identity = identity
+        (status.identity, status.hubMove) = (identity, goal?.hubMove)
         status.home = goal?.named.flatMap { $0.name == settings.model ? nil : $0.name }
         var arriving: ModelVersion?
         if case .switchTo(let version, _, _) = job?.job { arriving = version }

@@ -43,7 +43,7 @@ struct FollowerPlan {
     /// What the cluster has at a revision.
     struct Goal {
         var revision: Revision
-        /// The versions of `ALIAS` and `ALIAS-next`.
+        /// The version that the alias gives to followers, and the one that they prepare.
         var named: ModelVersion?
         var next: ModelVersion?
         /// The rollout that brings `next`.
@@ -56,6 +56,10 @@ struct FollowerPlan {
         var isRollback = false
         /// A rollback has set the alias to `named`.
         var isRestored = false
+        /// The ref that the followed word means.
+        var ref: String?
+        /// Why that ref names another version than `named`.
+        var hubMove: HubMove?
     }
 
     /// What the directory has.

@@ -159,9 +159,9 @@ actor Switcher {
         if let damage = directory.damage { notice(damage) }
     }
 
-    /// Throws if the version is deleted or retired, or if the alias has gone back or was deleted after this revision.
+    /// Throws if the version is deleted, or if the alias has gone back or was deleted after this revision.
     private func requireStanding(_ version: ModelVersion, since revision: Revision) async throws(HoldfastError) {
-        let store = store.withTimeout(milliseconds: 4_000)
+        let (store, ref) = (store.withTimeout(milliseconds: 4_000), plan.goal?.ref ?? reference.version)
         var question = ModelLogQuestion(
             name: version.name, after: ModelLog.Place(revision: revision), isNewestFirst: false,
             resolving: version.version)
@@ -169,11 +169,10 @@ actor Switcher {
             let page = try await store.router.call(
                 ModelLogRequests.log, question, .atLeast(self.revision), deadline: store.deadline)
             let isTakenBack = page.events.contains {
-                $0.revision > revision && $0.alias == reference.version
+                $0.revision > revision && $0.alias == ref
                     && ($0.kind != .aliasSet || $0.model?.revision ?? 0 < version.revision)
             }
-            guard !isTakenBack, let found = page.resolved, found.root == version.root, !found.isDeleted,
-                found.retired == version.retired
+            guard !isTakenBack, let found = page.resolved, found.root == version.root, !found.isDeleted
             else { throw HoldfastError(.notFound, "\(version.reference) was taken back.") }
             question.after = page.next
         }

@@ -45,7 +45,7 @@ enum ModelLogRequests {
                 let (left, right) = asked.isNewestFirst ? ($1, $0) : ($0, $1)
                 return (left.revision, left.alias == nil ? 0 : 1) < (right.revision, right.alias == nil ? 0 : 1)
             }
-            for entry in entries {
+            for entry in entries where !entry.isWakeUp {
                 let change = try ModelChange.read(of: asked.name, in: entry.revision, rows: view.rows)
                 var event = ModelEvent(entry, of: asked.name, by: change)
                 if let version = entry.version { event.model = try view.model(asked.name, version) }
@@ -54,9 +54,15 @@ enum ModelLogRequests {
         }
         if let version = asked.resolving { page.resolved = try view.model(asked.name, version) }
         guard asked.withRollout == true, let alias = asked.resolving else { return page }
-        if page.resolved?.aliases.contains(alias) == true {
-            page.isRolledBack = try lastMove(of: alias, in: asked.name, view)?.kind == .aliasRolledBack ? true : nil
+        let (ref, table) = try ModelReader.followedRef(alias, of: asked.name, at: view.point.revision, rows: view.rows)
+        (page.ref, page.hubMove) = (ref, ref.flatMap { table.hubMove(of: $0, in: asked.name) })
+        if let move = page.hubMove {
+            page.resolved = nil
+            if let served = move.served { page.resolved = try view.model(asked.name, served) }
+        } else if let ref, ref != RefTable.latest || table.since != nil, table[ref]?.isTag != true {
+            page.isRolledBack = try lastMove(of: ref, in: asked.name, view)?.kind == .aliasRolledBack ? true : nil
         }
+        if let prepared = table.prepared[alias] { page.rolledOut = try view.model(asked.name, prepared) }
         if let rollout = try Rollout.list(.key(Rollout.key(asked.name, alias)), at: view.point, rows: view.rows).first,
             rollout.progress.state.isActive, try rollout.staleness(at: view.point, rows: view.rows) == nil
         {
@@ -118,7 +124,9 @@ extension ReadView {
             }
             (version.tagNames, version.servedAs) = (tags.isEmpty ? nil : tags, served.isEmpty ? nil : served)
             if latest == found.version { version.hasLatest = true }
-            if !served.isEmpty || table.refs.contains(where: { $0.earlier.last == found.version }) {
+            if !served.isEmpty || table.prepared.values.contains(found.version)
+                || table.refs.contains(where: { $0.earlier.last == found.version })
+            {
                 version.isRollbackTarget = true
             }
             return version
@@ -133,7 +141,7 @@ struct ModelLogQuestion: Codable, Sendable {
     var isNewestFirst: Bool
     /// A version or alias to look up at the same revision.
     var resolving: String?
-    /// Asks for the rollout of that alias too, and whether its last move was a rollback.
+    /// Asks as a follower. The answer then has the version that followers serve, and the fields that only they need.
     var withRollout: Bool?
 }
 
@@ -144,8 +152,13 @@ struct ModelLogPage: Codable, Sendable {
     /// The `after` of the next page; nil at the end.
     var next: ModelLog.Place?
     var resolved: ModelVersion?
-    /// The active rollout, and its new version.
+    /// The ref that was resolved, which is `latest` for `main`; nil for a version.
+    var ref: String?
+    /// Why `resolved` is not what that ref names.
+    var hubMove: HubMove?
+    /// The active rollout.
     var rollout: RolloutReach?
+    /// The version of that rollout, or of a prepared move.
     var rolledOut: ModelVersion?
     /// The last move of the alias was a rollback.
     var isRolledBack: Bool?

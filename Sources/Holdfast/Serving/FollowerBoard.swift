@@ -11,6 +11,8 @@ struct FollowerBoard: Sendable {
         var report: FollowerReport
         var sender: Sender
         var heard: NIODeadline
+        /// What held the follower back when it reported.
+        var hubMove: HubMove?
     }
 
     /// All of them fit one frame: 3,072 × 2.7 kB is less than 8 MiB.
@@ -24,14 +26,16 @@ struct FollowerBoard: Sendable {
     private var nextSweep = NIODeadline.now()
 
     /// Keeps (1) and (2).
-    mutating func take(_ report: FollowerReport, from sender: Sender, at now: NIODeadline) throws(HoldfastError) {
+    mutating func take(
+        _ report: FollowerReport, from sender: Sender, heldBy hubMove: HubMove? = nil, at now: NIODeadline
+    ) throws(HoldfastError) {
         sweep(at: now)
         let (token, key) = (sender.token, report.key)
         if entries[token]?[key] == nil {
             if count >= Self.reportsMax { try makeRoom(for: token, at: now) }
             count += 1
         }
-        entries[token, default: [:]][key] = Entry(report: report, sender: sender, heard: now)
+        entries[token, default: [:]][key] = Entry(report: report, sender: sender, heard: now, hubMove: hubMove)
     }
 
     /// The reports about one model, or about all.

@@ -49,13 +49,6 @@ struct FollowerReport: Codable, Sendable, Equatable {
         verdict.flatMap { rollout == id ? .init(rawValue: $0) : nil } ?? .preparing
     }
 
-    /// The alias whose version the followers of `alias` prepare; nil if there can be none.
-    static func nextAlias(of alias: String) -> String? {
-        let next = alias + "-next"
-        let moves = alias != RefTable.latest && ModelName.wholeNumber(alias) == nil
-        return moves && Names.isWord(next) ? next : nil
-    }
-
     /// The same with short texts and without control characters. Its JSON then has less than 2.7 kB.
     var bounded: FollowerReport {
         func cut(_ text: String, _ bytes: Int) -> String {

@@ -24,8 +24,9 @@ extension NodeParts {
     /// What is wrong with the followers that report to this node, and with the rollouts.
     var servingConditions: [Condition] {
         let (now, node) = (NIODeadline.now(), identity.node)
-        let heard = followers.withLock { $0.entries(of: nil, at: now) }
-            .filter { !$0.report.isLeaving && now - $0.heard < FollowerReport.silence }.map(\.report)
+        let present = followers.withLock { $0.entries(of: nil, at: now) }
+            .filter { !$0.report.isLeaving && now - $0.heard < FollowerReport.silence }
+        let heard = present.map(\.report)
         func condition(
             _ kind: ConditionFacts.Kind, _ reports: [FollowerReport], _ state: (FollowerReport) -> String
         ) -> Condition? {
@@ -42,6 +43,15 @@ extension NodeParts {
                 "lags behind its alias by 15 minutes or more."
             },
         ]
+        // The newest report about a ref knows best where that ref is.
+        let moves = Dictionary(grouping: present) { [$0.report.model, $0.report.alias] }.values
+            .compactMap { entries in entries.max { $0.heard < $1.heard }?.hubMove }
+        if let first = moves.min(by: { ($0.name, $0.ref) < ($1.name, $1.ref) }) {
+            let count = Set(moves.map { [$0.name, $0.ref] }).count
+            let others = count > 1 ? " In all, the followers of \(count) refs wait at node \(node)." : ""
+            let text = "\(first.text) Deploy it when the upload is complete.\(others)"
+            found.append(Condition(.followersHeld, node: node, text, first.command))
+        }
         let recent = WallClock.milliseconds - Self.alarmMilliseconds
         let failed = failedRollouts.withLock { $0 }.filter { $0.time > recent }
         if let last = failed.max(by: { $0.revision < $1.revision }) {

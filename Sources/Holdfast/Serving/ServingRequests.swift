@@ -31,8 +31,9 @@ enum ServingRequests {
                 if abs(skew) > skewMillisecondsMax {
                     report.sinceMilliseconds = report.sinceMilliseconds.map { UInt64(clamping: Int64($0) + skew) }
                 }
+                let move = try await hubMove(holding: report, at: call.parts)
                 try call.parts.followers.withLock { [report] (board) throws(HoldfastError) in
-                    try board.take(report, from: call.sender, at: .now())
+                    try board.take(report, from: call.sender, heldBy: move, at: .now())
                 }
                 if !report.isLeaving { call.parts.abuse.follows(report.model, by: call.sender) }
                 return Nothing()
@@ -49,6 +50,21 @@ enum ServingRequests {
                 return answer
             },
         ]
+    }
+
+    private static func hubMove(holding report: FollowerReport, at parts: NodeParts) async throws(HoldfastError)
+        -> HubMove?
+    {
+        let (name, word) = (report.home ?? report.model, report.alias)
+        do throws(Refusal) {
+            return try await parts.node.read { rows in
+                let revision = try AppliedState(loading: rows).revision
+                let (ref, table) = try ModelReader.followedRef(word, of: name, at: revision, rows: rows)
+                return ref.flatMap { table.hubMove(of: $0, in: name) }
+            }
+        } catch {
+            throw HoldfastError(error)
+        }
     }
 
     /// Another node's failure is an answer: as an error it would make the caller leave this node.

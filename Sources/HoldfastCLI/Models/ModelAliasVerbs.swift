@@ -7,8 +7,8 @@ struct ModelAliasCommand: ParsableCommand {
         commandName: "alias",
         abstract: "Give versions names that can move, such as prod.",
         discussion: """
-            NAME@ALIAS works wherever a version does. Every model has the alias latest, which names its highest version \
-            that is not on another branch of a Hub client.
+            NAME@ALIAS works wherever a version does. The alias latest names the last push. You can set it and roll \
+            it back like any other. A tag is a name that never moves.
 
             Example:
               holdfast model alias set all-minilm prod 1
@@ -19,19 +19,23 @@ struct ModelAliasCommand: ParsableCommand {
     struct SetVerb: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set",
-            abstract: "Make an alias, or move it to another version.",
+            abstract: "Make an alias or a tag, or move an alias to another version.",
             usage: "holdfast model alias set <name> <alias> <version> [<options>]",
             discussion: """
                 With --if, the command changes nothing and ends with status 2 if somebody else has moved the alias.
 
-                With --together, the followers of the alias fetch the version first. They learn of it from the alias \
-                ALIAS-next, which the command sets and then deletes. It waits 10 minutes, or as long as --timeout \
-                says. If a follower is late, the command ends with status 69, and only ALIAS-next has moved.
+                With --together, the followers of the alias fetch the version first. The command waits 10 minutes, \
+                or as long as --timeout says. If a follower is late, it ends with status 69, and the followers go on \
+                fetching until somebody sets the alias.
+
+                Followers do not take a version that a Hub client has uploaded. To deploy it, set their alias, or \
+                latest, to that version.
 
                 Example:
                   holdfast model alias set all-minilm prod 1
                   holdfast model alias set all-minilm prod 2 --if 1
                   holdfast model alias set all-minilm prod 3 --together --expect 4
+                  holdfast model alias set all-minilm v1.0 3 --tag
                 """)
 
         @OptionGroup
@@ -42,6 +46,8 @@ struct ModelAliasCommand: ParsableCommand {
         var version: String?
         @Flag(help: "Only if the alias does not exist yet.")
         var ifAbsent = false
+        @Flag(help: "Make a tag, which never moves.")
+        var tag = false
         @OptionGroup
         var incomplete: IncompleteOption
         @OptionGroup
@@ -61,6 +67,12 @@ struct ModelAliasCommand: ParsableCommand {
             guard followers.together || (followers.expect == nil && !followers.skipSilent) else {
                 throw Failure.usage("--expect and --skip-silent work only with --together.")
             }
+            if tag {
+                guard !followers.together, named.condition == nil else {
+                    throw Failure.usage("A tag never moves, so --tag works with neither --together nor --if.")
+                }
+                return try await global.changeAlias { try await $0.tag(words[2], of: words[0], as: words[1]) }
+            }
             let condition = ifAbsent ? .absent : named.condition
             try await global.changeAlias { store in
                 followers.together
@@ -76,7 +88,7 @@ struct ModelAliasCommand: ParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
-            abstract: "List the aliases and their versions.",
+            abstract: "List the aliases, the tags and latest, with their versions.",
             discussion: "Example:\n  holdfast model alias list all-minilm")
 
         @Argument(help: "Only the aliases of this model.")
@@ -92,7 +104,9 @@ struct ModelAliasCommand: ParsableCommand {
             if global.json { return StandardOutput.json(["aliases": aliases]) }
             if aliases.isEmpty { return StandardError.line(ModelListVerb.emptyStore) }
             var table = Table([("MODEL", .left), ("ALIAS", .left), ("VERSION", .left)])
-            for alias in aliases { table.add([alias.name, alias.alias, alias.version]) }
+            for alias in aliases {
+                table.add([alias.name, alias.alias + (alias.isTag ? " (tag)" : ""), alias.version])
+            }
             table.print()
         }
     }
@@ -101,7 +115,7 @@ struct ModelAliasCommand: ParsableCommand {
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete",
-            abstract: "Delete an alias. Its version stays.",
+            abstract: "Delete an alias or a tag. Its version stays.",
             discussion: "Example:\n  holdfast model alias delete all-minilm prod")
 
         @OptionGroup
@@ -125,7 +139,8 @@ struct ModelRollback: AsyncParsableCommand {
             Each further rollback goes one move further back, 16 at most. If two people may roll back at the same \
             time, name the bad version with --if. Then the alias goes back only once.
 
-            During a rollout, it undoes that rollout, and the alias stays where it is.
+            During a rollout, it undoes that rollout, and the alias stays where it is. To undo the last push, \
+            roll latest back.
 
             Example:
               holdfast model rollback all-minilm prod

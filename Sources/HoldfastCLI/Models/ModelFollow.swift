@@ -14,6 +14,9 @@ struct ModelFollow: AsyncParsableCommand {
             rename. With the layout plain, DIR/current is the active version. After any failure, that version stays \
             active, and the follower tries again.
 
+            The follower does not take a version that a Hub client has uploaded, because an upload may have more \
+            commits. It prints the command that deploys that version.
+
             The command of --exec runs after each switch, with HOLDFAST_MODEL_NAME, HOLDFAST_MODEL_VERSION, \
             HOLDFAST_MODEL_PATH and HOLDFAST_MODEL_ROOT in its environment. If that command fails, the follower \
             switches back to the old version, runs the command for it, and tries the new version later.

@@ -8,7 +8,8 @@ struct ModelServing: AsyncParsableCommand {
         abstract: "Show which machine serves which version, and since when.",
         discussion: """
             Each follower reports every 10 seconds. It counts as silent after 25 seconds without a report, and leaves \
-            the list after an hour. It counts as behind if it does not serve the version that its alias names.
+            the list after an hour. It counts as behind if it does not serve the version that its alias names. \
+            After a Hub client's upload, the version from before counts until somebody sets the alias.
 
             Example:
               holdfast model serving all-minilm

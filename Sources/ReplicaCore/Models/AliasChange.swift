@@ -10,6 +10,8 @@ package struct AliasChange: Sendable, Hashable {
         case delete
         /// Makes a tag of this version.
         case tag(String)
+        /// Lets the followers of the alias fetch this version, and moves nothing.
+        case prepare(String)
     }
 
     /// What must be true of the alias before the change.
@@ -38,14 +40,19 @@ package struct AliasChange: Sendable, Hashable {
         var versions: [String] = []
         if case .set(let version) = step { versions.append(version) }
         if case .tag(let version) = step { versions.append(version) }
+        if case .prepare(let version) = step { versions.append(version) }
         if case .names(let version) = condition { versions.append(version) }
         return versions
     }
 
     var makesTag: Bool { if case .tag = step { true } else { false } }
 
+    var prepares: Bool { if case .prepare = step { true } else { false } }
+
     /// Whether it needs `ReplicatedState.hasRefs`.
-    package var needsRefs: Bool { makesTag || alias == RefTable.latest || ModelName.wholeNumber(alias) != nil }
+    package var needsRefs: Bool {
+        makesTag || prepares || alias == RefTable.latest || ModelName.wholeNumber(alias) != nil
+    }
 
     /// Whoever may push can move `latest`, or give files a name, by a push too.
     var access: Access {
@@ -59,6 +66,9 @@ package struct AliasChange: Sendable, Hashable {
             return Refusal(
                 .invalidArgument, "'\(alias)' names the last push. You can move it, but not delete it or make it a tag."
             )
+        }
+        if prepares, alias == RefTable.latest {
+            return Refusal(.invalidArgument, "Every push moves 'latest'. Use an alias of your own, such as prod.")
         }
         if Names.isWord(alias), makesTag || step == .delete || ModelName.wholeNumber(alias) == nil { return nil }
         return Refusal(
@@ -83,6 +93,9 @@ extension AliasChange: Coded {
         case .tag(let version):
             writer.byte(6)
             writer.text(version)
+        case .prepare(let version):
+            writer.byte(allowsIncomplete ? 8 : 7)
+            writer.text(version)
         }
         switch condition {
         case .always: writer.byte(0)
@@ -103,6 +116,8 @@ extension AliasChange: Coded {
         case 4: (change.step, change.allowsIncomplete) = (.set(try reader.text()), true)
         case 5: (change.step, change.allowsIncomplete) = (.rollBack, true)
         case 6: change.step = .tag(try reader.text())
+        case 7: change.step = .prepare(try reader.text())
+        case 8: (change.step, change.allowsIncomplete) = (.prepare(try reader.text()), true)
         case let tag: throw .unknownTag(what: codedName, tag)
         }
         switch try reader.byte() {

@@ -2,10 +2,24 @@
 extension Applier {
     mutating func change(_ asked: AliasChange, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         var table = try refs(of: asked.name, &group)
-        let old = table[asked.alias]
         if asked.needsRefs, table.since == nil { return .refused(.refsWait) }
-        let meansLatest = asked.alias == RefTable.main && asked.step == .rollBack && old == nil && table.since != nil
-        if asked.alias == RefTable.latest || meansLatest { return try changeLatest(asked, in: &table, &group) }
+        let meansLatest =
+            asked.alias == RefTable.main && asked.step == .rollBack && table[asked.alias] == nil && table.since != nil
+        let ref = meansLatest ? RefTable.latest : asked.alias
+        if case .prepare(let word) = asked.step { return try prepare(word, for: asked, in: &table, &group) }
+        let hubMove = table.hubMove(of: ref, in: asked.name)
+        let outcome =
+            try ref == RefTable.latest ? changeLatest(asked, in: &table, &group) : changeRef(asked, in: &table, &group)
+        // An answer whose `previous` equals its `version` says that nothing has changed. Here the followers move.
+        guard case .alias(var entry) = outcome, let hubMove, entry.version == hubMove.version else { return outcome }
+        entry.previous = hubMove.served
+        return .alias(entry)
+    }
+
+    private mutating func changeRef(_ asked: AliasChange, in table: inout RefTable, _ group: inout ApplyGroup)
+        throws(RowError) -> Outcome
+    {
+        let old = table[asked.alias]
         if let refusal = try refusal(ofTouchingNext: asked, &group) { return .refused(refusal) }
         if let outcome = try rollBackRollout(asked, in: &table, &group) { return outcome }
         if let refusal = try refusal(of: asked, in: table, &group) { return .refused(refusal) }
@@ -13,7 +27,7 @@ extension Applier {
             kind: .aliasDeleted, revision: state.revision, time: group.time, alias: asked.alias, previous: old?.version)
         var target: String?
         switch asked.step {
-        case .set(let version), .tag(let version): (entry.kind, target) = (.aliasSet, version)
+        case .set(let version), .tag(let version), .prepare(let version): (entry.kind, target) = (.aliasSet, version)
         case .rollBack: (entry.kind, target) = (.aliasRolledBack, old?.earlier.last)
         case .delete: break
         }
@@ -33,18 +47,55 @@ extension Applier {
             }
         }
         let moves = entry.version != entry.previous || old?.isByHub == true
-        // Even a command that leaves the alias where it is ends a rollout, which would move it afterwards.
-        let rollout = try rollout(asked.name, asked.alias, &group)
-        guard moves || rollout?.progress.state.isActive == true else { return .alias(entry) }
-        if moves { table[asked.alias] = new }
+        // Even a command that leaves the alias where it is ends a rollout or a prepared move.
+        let (rollout, prepared) = (try rollout(asked.name, asked.alias, &group), table.prepared[asked.alias])
+        guard moves || prepared != nil || rollout?.progress.state.isActive == true else { return .alias(entry) }
+        table[asked.alias] = moves ? new : old
         begin(&group)
         if let rollout { try supersede(rollout, in: &table, &group) }
         try write(table, of: asked.name, &group)
         if moves {
             try log(entry.kind, asked.name, version: entry.version, alias: asked.alias, previous: old?.version, &group)
+        } else if let prepared {
+            try wakeFollowers(of: asked.name, serving: old?.served ?? prepared, &group)
         }
         entry.revision = commit(&group)
         return .alias(entry)
+    }
+
+    /// Answers with the move that is to come.
+    private mutating func prepare(
+        _ word: String, for asked: AliasChange, in table: inout RefTable, _ group: inout ApplyGroup
+    ) throws(RowError) -> Outcome {
+        let (name, alias) = (asked.name, asked.alias)
+        if let last = try rollout(name, alias, &group), last.progress.state.isActive { return .refused(last.refusal) }
+        if let refusal = try refusal(of: asked, in: table, &group) { return .refused(refusal) }
+        guard table.prepared[alias] != nil || table.prepared.count < Limits.aliasesMax else {
+            return .refused(
+                Refusal(.resourceExhausted, "A model can have \(Limits.aliasesMax) prepared moves at most."))
+        }
+        switch try version(word, for: asked, &group) {
+        case .failure(let refusal): return .refused(refusal)
+        case .success(let version):
+            table.prepared[alias] = version
+            begin(&group)
+            try write(table, of: name, &group)
+            try wakeFollowers(of: name, serving: table[alias]?.served ?? version, &group)
+            group.effects.actions.append(AuditAction("alias.prepare", "\(name)@\(alias)", "version \(version)"))
+            let revision = commit(&group)
+            return .alias(
+                ModelLogEntry(
+                    kind: .aliasSet, revision: revision, time: group.time, version: version, alias: alias,
+                    previous: table[alias]?.version))
+        }
+    }
+
+    /// Makes followers read their alias again. They watch the model's history, so this adds an entry that is no event.
+    ///
+    /// - Parameter version: followers of release 0.3.0 heed only an entry about a version that they know.
+    mutating func wakeFollowers(of name: String, serving version: String, _ group: inout ApplyGroup) throws(RowError) {
+        let entry = ModelLogEntry(kind: .aliasSet, revision: nextRevision, time: group.time, version: version)
+        try put(ModelLog.key(name, entry.place), entry.encoded()[...], lease: 0, in: .system, &group)
     }
 
     /// The version that a word means, if the ref may name it. Keeps (2).
@@ -98,6 +149,7 @@ extension Applier {
             }
             return asked.step == .rollBack && old.earlier.isEmpty ? .noEarlierVersion(asked.name, asked.alias) : nil
         }
+        if asked.step == .delete, table.prepared[asked.alias] != nil { return nil }
         if asked.step == .rollBack || asked.step == .delete {
             return Refusal(.notFound, "There is no alias \(label). \(list)")
         }
@@ -196,6 +248,11 @@ extension Applier {
     mutating func write(_ table: RefTable, of name: String, _ group: inout ApplyGroup) throws(RowError) {
         try put(RefTable.key(of: name), table.encoded()[...], lease: 0, in: .system, &group)
     }
+}
+
+extension ModelLogEntry {
+    /// Whether it only wakes followers. Readers of the history leave it out.
+    package var isWakeUp: Bool { kind == .aliasSet && alias == nil }
 }
 
 extension Refusal {

@@ -9,6 +9,7 @@ internal import Primitives
 /// 4. A ref moves only by a command that asks for it, or with the deletion or the undelete of its version.
 /// 5. No follower gets a version to which a Hub commit has moved a ref. A Hub client splits a large upload into
 ///    commits, and does not mark the last one.
+/// 6. A prepared move names a version that is not deleted, and ends with the next change of its alias.
 package struct RefTable: Sendable, Hashable {
     /// An alias or a tag.
     package struct Ref: Sendable, Hashable {
@@ -50,6 +51,9 @@ package struct RefTable: Sendable, Hashable {
     /// The refs that were deleted with their versions, the oldest first. An undelete brings them back.
     var dropped: [Ref] = []
     package internal(set) var latest = Latest()
+    /// By alias, the version that its followers fetch ahead of a move: for a rollout, or to move together. The alias
+    /// need not exist yet.
+    package internal(set) var prepared: [String: String] = [:]
     /// The revision since which the table has `latest` and the tags. Before it, they follow from the versions
     /// (`Applier+OldNames.swift`). Nil for a table of that time.
     package internal(set) var since: UInt64?
@@ -61,12 +65,18 @@ package struct RefTable: Sendable, Hashable {
         set {
             refs.removeAll { $0.name == name }
             dropped.removeAll { $0.name == name }
+            prepared[name] = nil  // Keeps (6).
             if let newValue { refs.insert(newValue, at: refs.firstIndex { $0.name > name } ?? refs.count) }
         }
     }
 
     /// The aliases and tags that name this version.
     package func naming(_ version: String) -> [Ref] { refs.filter { $0.version == version } }
+
+    /// Whether followers of an alias serve or prepare this version, even if no alias names it.
+    package func isFollowed(_ version: String) -> Bool {
+        prepared.values.contains(version) || refs.contains { !$0.isTag && $0.served == version }
+    }
 
     /// Adds refs whose names it lacks.
     mutating func add(_ new: [Ref]) {
@@ -125,6 +135,12 @@ extension RefTable: Coded {
                 if since != nil { writer.byte((ref.isTag ? 1 : 0) | (ref.isByHub ? 2 : 0)) }
             }
         }
+        guard since != nil else { return }
+        writer.varint(prepared.count)
+        for (alias, version) in prepared.sorted(by: { $0.key < $1.key }) {
+            writer.text(alias)
+            writer.text(version)
+        }
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> RefTable {
@@ -137,7 +153,13 @@ extension RefTable: Coded {
                 inherited: try reader.optionalVersionName())
         }
         table.refs = try list(from: &reader, hasFlags: table.since != nil)
-        if table.since != nil { table.dropped = try list(from: &reader, hasFlags: true) }
+        if table.since != nil {
+            table.dropped = try list(from: &reader, hasFlags: true)
+            for _ in 0..<(try reader.count(itemBytes: 1)) {
+                let alias = try reader.versionName()
+                table.prepared[alias] = try reader.versionName()
+            }
+        }
         guard zip(table.refs, table.refs.dropFirst()).allSatisfy({ $0.name < $1.name }),
             table.refs.count(where: { !$0.isTag }) <= Limits.aliasesMax
         else { throw .invalid(what: codedName) }

@@ -1,3 +1,5 @@
+internal import Primitives
+
 // Rollouts. The numbers refer to the invariants of `Rollout`.
 extension Applier {
     mutating func perform(_ command: RolloutCommand, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
@@ -35,34 +37,65 @@ extension Applier {
     private mutating func start(
         _ command: RolloutCommand, to word: String, _ options: Rollout.Options, _ group: inout ApplyGroup
     ) throws(RowError) -> Outcome {
-        let (name, alias, next) = (command.name, command.alias, command.alias + Rollout.nextSuffix)
+        let (name, alias) = (command.name, command.alias)
         var table = try refs(of: name, &group)
-        guard let from = table[alias]?.version else {
+        let oldNext = table.since == nil ? alias + Rollout.oldSuffix : nil
+        if let oldNext, !Names.isWord(oldNext) {
+            let text = "With '-next' at its end, the alias must fit \(Limits.versionBytesMax) characters."
+            return .refused(Refusal(.invalidArgument, text))
+        }
+        guard var ref = table[alias] else {
             return .refused(
                 Refusal(
                     .notFound,
                     "There is no alias \(name)@\(alias). Make it with: holdfast model alias set \(name) \(alias) VERSION"
                 ))
         }
-        let rival = try activeRollouts(of: name, &group).first { [alias, next].contains($0.alias) || $0.next == alias }
+        guard !ref.isTag else {
+            return .refused(
+                Refusal(
+                    .invalidArgument, "\(name)@\(alias) is a tag, which never moves. Roll out an alias, such as prod."))
+        }
+        guard let from = ref.served, try self.model(name, from, &group)?.record.isDeleted != true else {
+            return .refused(
+                Refusal(
+                    .preconditionFailed,
+                    "The followers of \(name)@\(alias) have no version to go back to, so no rollout can start. Deploy "
+                        + "one with: holdfast model alias set \(name) \(alias) \(ref.version)"))
+        }
+        let rival = try activeRollouts(of: name, &group).first {
+            $0.alias == alias || $0.alias == oldNext || $0.oldNext(in: table) == alias
+        }
         if let rival { return .refused(rival.refusal) }
         guard let model = try find(name, word, &group) else { return .refused(.noVersion(name, word)) }
         if model.record.isDeleted {
             return .refused(.isDeleted(name, model.version, isFreed: model.record.state == .freed))
         }
         guard model.version != from else {
-            return .refused(Refusal(.preconditionFailed, "\(name)@\(alias) names version \(from) already."))
+            let verb = ref.isByHub ? "gives its followers" : "names"
+            return .refused(Refusal(.preconditionFailed, "\(name)@\(alias) \(verb) version \(from) already."))
         }
-        if let refusal = try refusal(of: AliasChange(name: name, alias: next, .set(word)), in: table, &group) {
+        if let oldNext,
+            let refusal = try refusal(of: AliasChange(name: name, alias: oldNext, .set(word)), in: table, &group)
+        {
             return .refused(refusal)
         }
-        for each in [alias, next] {
+        for each in [alias, oldNext].compactMap(\.self) {
             if let refusal = try breach(of: model, as: each, &group) { return .refused(refusal) }
         }
         begin(&group)
-        // Followers read the rollout when they see this event, so it is written even if the alias does not move.
-        try log(.aliasSet, name, version: model.version, alias: next, previous: table[next]?.version, &group)
-        table[next] = RefTable.Ref(name: next, version: model.version, earlier: [])
+        if let oldNext {
+            try log(.aliasSet, name, version: model.version, alias: oldNext, previous: table[oldNext]?.version, &group)
+            table[oldNext] = RefTable.Ref(name: oldNext, version: model.version)
+        } else {
+            if ref.isByHub {  // Keeps (1).
+                try log(.aliasSet, name, version: from, alias: alias, previous: ref.version, &group)
+                ref.move(to: from)
+                table[alias] = ref
+            }
+            table.prepared[alias] = model.version
+            try wakeFollowers(of: name, serving: from, &group)
+        }
         try write(table, of: name, &group)
         let rollout = Rollout(
             name: name, alias: alias, from: from, to: model.version, id: nextRevision, starter: group.sender.who,
@@ -113,22 +146,41 @@ extension Applier {
         let since = try ModelLog.entries(
             of: rollout.name, after: .init(revision: rollout.id), .ascending, limit: 100_000, at: readPoint,
             rows: group.overlay)
-        guard since.entries.contains(where: { $0.alias == rollout.alias }) else { return nil }
+        guard since.entries.contains(where: { $0.alias == rollout.alias && $0.revision > rollout.id }) else {
+            return nil
+        }
         return Refusal(.preconditionFailed, "Somebody has moved it meanwhile.")
     }
 
     // MARK: Other commands
 
-    /// Refuses a change of the `ALIAS-next` of an active rollout. Keeps (1).
+    /// Refuses a change of the `oldNext` of an active rollout. Keeps (1).
     func refusal(ofTouchingNext asked: AliasChange, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
-        guard asked.alias.hasSuffix(Rollout.nextSuffix) else { return nil }
-        return try activeRollouts(of: asked.name, &group).first { $0.next == asked.alias }?.refusal
+        guard asked.alias.hasSuffix(Rollout.oldSuffix) else { return nil }
+        let table = try refs(of: asked.name, &group)
+        return try activeRollouts(of: asked.name, &group).first { $0.oldNext(in: table) == asked.alias }?.refusal
     }
 
-    /// Refuses the deletion of a version of an active rollout. Keeps (1).
+    /// Refuses the deletion of a version of an active rollout, or of a prepared move. Keeps (1).
     func refusal(ofDeleting versions: [String], of name: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal?
     {
-        try activeRollouts(of: name, &group).first { versions.contains($0.from) || versions.contains($0.to) }?.refusal
+        let active = try activeRollouts(of: name, &group)
+        if let rollout = active.first(where: { versions.contains($0.from) || versions.contains($0.to) }) {
+            return rollout.refusal
+        }
+        group.overlay.settle()
+        let table = try ModelReader.refs(of: name, at: state.revision, rows: group.overlay)
+        for (alias, version) in table.prepared.sorted(by: { $0.key < $1.key }) where versions.contains(version) {
+            let ref = table[alias]
+            // The move ends together with its alias.
+            if let ref, versions.contains(ref.version) { continue }
+            let end = ref.map { "set \(name) \(alias) \($0.served ?? $0.version)" } ?? "delete \(name) \(alias)"
+            return Refusal(
+                .preconditionFailed,
+                "The followers of \(name)@\(alias) prepare version \(version), so nothing was deleted. Call that move "
+                    + "off with: holdfast model alias \(end)")
+        }
+        return nil
     }
 
     /// A rollback during a rollout undoes that rollout for all followers at once, and leaves the alias where it is.
@@ -195,9 +247,10 @@ extension Applier {
     private mutating func dropNext(of rollout: Rollout, from table: inout RefTable, _ group: inout ApplyGroup)
         throws(RowError)
     {
-        guard table[rollout.next]?.version == rollout.to else { return }
-        table[rollout.next] = nil
-        try log(.aliasDeleted, rollout.name, version: nil, alias: rollout.next, previous: rollout.to, &group)
+        guard let next = rollout.oldNext(in: table) else { return table.prepared[rollout.alias] = nil }
+        guard table[next]?.version == rollout.to else { return }
+        table[next] = nil
+        try log(.aliasDeleted, rollout.name, version: nil, alias: next, previous: rollout.to, &group)
     }
 
     private mutating func write(_ new: Rollout, as verb: String?, _ group: inout ApplyGroup) throws(RowError) {

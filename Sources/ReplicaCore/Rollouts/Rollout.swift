@@ -3,7 +3,7 @@ internal import Primitives
 /// The last rollout of an alias: the value of the system key `rollout/NAME@ALIAS` (`Docs/Design/Rollouts.md`).
 ///
 /// Invariants, while it is active:
-/// 1. The alias names `from`, and `ALIAS-next` names `to`. Neither version can be deleted.
+/// 1. The alias names `from`, and its prepared move names `to`. Neither version can be deleted.
 /// 2. A follower takes `to` if its place is at most `reach`.
 /// 3. The alias moves only from `running`, and `undoing` never leads back there.
 package struct Rollout: Sendable, Hashable {
@@ -54,7 +54,7 @@ package struct Rollout: Sendable, Hashable {
 
     static let allKeys: Bytes = Array("rollout/".utf8)[...]
     static let reasonBytesMax = 1_024
-    static let nextSuffix = "-next"
+    static let oldSuffix = "-next"
     /// The longest soak and deadline: 30 days.
     static let millisecondsMax: UInt64 = 30 * 86_400_000
 
@@ -73,7 +73,8 @@ package struct Rollout: Sendable, Hashable {
     package var revision: UInt64 = 0
     package var time: UInt64 = 0
 
-    var next: String { alias + Self.nextSuffix }
+    /// A rollout that began before its model's migration has no prepared move. It keeps `to` in this alias.
+    func oldNext(in table: RefTable) -> String? { id < table.since ?? .max ? alias + Self.oldSuffix : nil }
 
     package static func key(_ name: String, _ alias: String) -> Bytes { allKeys + "\(name)@\(alias)".utf8 }
 
@@ -110,7 +111,8 @@ package struct Rollout: Sendable, Hashable {
             return "The cluster has had a forced promotion, a recovery or a restore."
         }
         let table = try ModelReader.refs(of: name, at: point.revision, rows: rows)
-        return table[alias]?.version == from && table[next]?.version == to ? nil : "An alias has moved meanwhile."
+        let next = if let old = oldNext(in: table) { table[old]?.version } else { table.prepared[alias] }
+        return table[alias]?.version == from && next == to ? nil : "An alias has moved meanwhile."
     }
 }
 
@@ -141,9 +143,7 @@ package struct RolloutCommand: Sendable, Hashable {
         }
         if let refusal = Command.alias(AliasChange(name: name, alias: alias, .set(version))).refusal { return refusal }
         let flaw: String? =
-            if !Names.isWord(alias + Rollout.nextSuffix) {
-                "With '-next' at its end, the alias must fit \(Limits.versionBytesMax) characters."
-            } else if !(1...(options.isPercent ? 100 : 1_000_000)).contains(options.atOnce) {
+            if !(1...(options.isPercent ? 100 : 1_000_000)).contains(options.atOnce) {
                 "A wave has 1 to 1000000 followers, or 1% to 100% of them."
             } else if max(options.soakMilliseconds, options.deadlineMilliseconds) > Rollout.millisecondsMax {
                 "The soak and the deadline last 30 days at most."

@@ -70,7 +70,7 @@ import Transport
             "token-ending", "short-token-ending", "automation-paused",
             "bucket-unavailable", "bucket-damaged", "bucket-read-only", "bucket-leaving", "bucket-shared",
             "backup-expiring", "bucket-expiring", "bucket-not-held", "bucket-growing", "followers-failing",
-            "followers-lagging", "rollout-failed",
+            "followers-lagging", "followers-held", "rollout-failed",
         ]
         let expected = Set(ConditionFacts.Kind.allCases.map(\.rawValue)).subtracting(passedOn)
         #expect(Set(found.map(\.id)) == expected)

@@ -71,12 +71,13 @@ struct ConditionFacts: Sendable {
         case bucketGrowing = "bucket-growing"
         case followersFailing = "followers-failing"
         case followersLagging = "followers-lagging"
+        case followersHeld = "followers-held"
         case rolloutFailed = "rollout-failed"
 
         /// At a standby, `siteSilent` is critical instead.
         var severity: Condition.Severity {
             switch self {
-            case .renewalFailed, .followersFailing, .followersLagging, .rolloutFailed: .warning
+            case .renewalFailed, .followersFailing, .followersLagging, .followersHeld, .rolloutFailed: .warning
             case .automationPaused, .sitePaused, .standbyLagging, .backupMissing: .warning
             case .bucketLeaving: .info
             case .bucketUnavailable, .bucketExpiring: .critical
@@ -110,7 +111,8 @@ struct ConditionFacts: Sendable {
                 .automationPaused, .manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining,
                 .waitsForPartner, .lastMember, .tokenEnding, .shortTokenEnding,
                 .nodeSuspected, .nodeSlow, .linkSlow, .clusterSlow, .diskFilling,
-                .memoryHigh, .openFilesHigh, .bucketLeaving, .followersFailing, .followersLagging, .rolloutFailed,
+                .memoryHigh, .openFilesHigh, .bucketLeaving, .followersFailing, .followersLagging, .followersHeld,
+                .rolloutFailed,
             ]
             .contains(self)
         }

@@ -40,7 +40,8 @@ extension Store {
     /// The sequence waits while the reference names nothing, and leaves out versions that were deleted meanwhile. It ends
     /// when its task is cancelled. It throws if its first read fails or the node is stopped. Later it waits for a
     /// cluster that does not answer. If a failover or a recovery has lost moves, it goes on with the present version.
-    /// It needs the model's exact name, and notices a retirement within ten seconds.
+    /// It needs the model's exact name. It leaves out a move that a Hub client has made, because an upload may have more
+    /// commits. To give that version to followers, call `setAlias` with it.
     ///
     /// - Parameters:
     ///   - consistency: of the first read. With `.stale`, a process can start without a quorum, or at a standby.
@@ -100,6 +101,7 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
         var last: ModelVersion?
         /// The root of the last version that was left out as incomplete.
         var passedOver: String?
+        var hubMove: HubMove?
         var hasBegun = false
 
         /// The next version; waits for it. Nil when the task was cancelled; throws `HoldfastError`.
@@ -129,18 +131,14 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
         }
 
         private mutating func take(_ page: ModelLogPage) {
-            for event in page.events {
-                guard let model = event.model else { continue }
-                // Only the node knows whether a fetched version is the latest. It says so at the end of the page.
-                let isHighest =
-                    model.fetchedCommit == nil && model.resolvable.ref == nil && !model.retired
-                    && last.map { $0.isFetched || ModelName.precedes($0.version, model.version) } ?? true
-                if followed.alias == RefTable.latest ? event.alias == nil && isHighest : event.alias == followed.alias {
-                    give(model)
-                }
+            for event in page.events where event.alias == page.ref ?? followed.alias {
+                // A deletion or an undelete may take a ref to a Hub commit too. The end of the page tells.
+                if let model = event.model, [nil, .command, .push].contains(event.cause) { give(model) }
             }
             if page.next == nil, let present = page.resolved { give(present) }
-            if !hasBegun, last == nil {
+            if exchange(&hubMove, with: page.hubMove) != page.hubMove, let move = page.hubMove {
+                followed.store.router.logger.notice("\(move.message)")
+            } else if !hasBegun, last == nil {
                 followed.store.router.logger.notice("There is no model \(followed.reference) yet. Waiting for it.")
             }
             hasBegun = true

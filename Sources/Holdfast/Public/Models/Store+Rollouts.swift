@@ -4,6 +4,7 @@ internal import ReplicaCore
 extension Store {
     /// Begins to move an alias through its followers: one first, then waves, and the alias last. A follower that fails,
     /// or a missed deadline, undoes it. The cluster drives it, so the caller may go away.
+    /// If a Hub client has moved the alias, the start moves it back to the version that its followers serve.
     ///
     /// ```swift
     /// let started = try await store.startRollout("prod", of: "llama", to: "8")
@@ -27,7 +28,7 @@ extension Store {
         if !options.allowIncomplete { try await find(name, version)?.requireWhole() }
         // If the names are wrong, or another rollout is active, the command's own refusal says more.
         if try await !records(of: name).contains(where: { $0.alias == alias && $0.isActive }),
-            let named = try await find(name, alias), try await find(name, version) != nil
+            let named = try await served(name, alias), !named.tags.contains(alias), try await find(name, version) != nil
         {
             try await requireFitFollowers(of: alias, serving: named, skipsSilent: options.skipsSilent)
         }
@@ -120,7 +121,7 @@ extension Store {
     private func requireFitFollowers(of alias: String, serving named: ModelVersion, skipsSilent: Bool)
         async throws(HoldfastError)
     {
-        let (name, next) = (named.name, alias + "-next")
+        let name = named.name
         // A report may be under way, as just after a switch.
         let end = NIODeadline.now() + .seconds(2)
         while true {
@@ -141,9 +142,6 @@ extension Store {
                         nil
                     }
                 return flaw.map { "The follower \(report.label) \($0)" }
-            }
-            flaws += census.followers(of: next).filter { !$0.isSilent }.map {
-                "The follower \($0.report.label) follows \(next), which a rollout sets and deletes."
             }
             if followers.isEmpty { flaws.append("No follower is known. Without any, use 'model alias set'.") }
             if flaws.isEmpty { return }

@@ -33,7 +33,7 @@ public struct ServingStatus: Codable, Sendable, Hashable {
         public var ageMilliseconds: UInt64
         /// It has not reported for 25 seconds. The node forgets it after an hour.
         public var isSilent: Bool
-        /// It serves neither what its alias names now, nor the version of a rollout.
+        /// It serves neither what its alias gives to followers now, nor the version of a rollout.
         public var isBehind = false
         /// True if it serves the new version of a rollout, and is healthy; otherwise nil.
         public var isAhead: Bool?
@@ -69,12 +69,30 @@ extension Store {
         for (place, follower) in status.followers.enumerated() {
             let reference = "\(follower.model)@\(follower.alias)"
             if wanted?.reference != reference {
-                wanted = (reference, try await find(follower.model, follower.alias, consistency)?.root)
+                wanted = (reference, try await served(follower.model, follower.alias, consistency)?.root)
             }
             let differs = follower.root == nil || follower.root != wanted?.root
             status.followers[place].isBehind = differs && follower.isAhead == nil
         }
         return status
+    }
+
+    /// What a node tells the followers of this word.
+    func followed(
+        _ name: String, _ word: String, _ consistency: ReadConsistency = .linearizable
+    ) async throws(HoldfastError) -> ModelLogPage {
+        let question = ModelLogQuestion(name: name, isNewestFirst: false, resolving: word, withRollout: true)
+        return try await router.call(ModelLogRequests.log, question, consistency, deadline: deadline)
+    }
+
+    /// The version that the followers of this word should serve; nil if there is none.
+    func served(
+        _ name: String, _ word: String, _ consistency: ReadConsistency = .linearizable
+    ) async throws(HoldfastError) -> ModelVersion? {
+        guard let named = try await find(name, word, consistency) else { return nil }
+        // The name may mean a model that is spelt otherwise.
+        let page = try await followed(named.name, word, consistency)
+        return page.hubMove == nil ? named : page.resolved
     }
 
     /// The version with this name or alias; nil if there is none.

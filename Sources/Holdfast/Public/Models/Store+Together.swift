@@ -1,4 +1,3 @@
-internal import Logging
 internal import NIOCore
 internal import ReplicaCore
 
@@ -30,95 +29,59 @@ public struct TogetherResult: Sendable {
 extension Store {
     /// Moves an alias when all its followers have the version, so that each of them only renames a link.
     ///
-    /// The followers learn of the version from the alias `ALIAS-next`. This call sets it, and deletes it after the move.
-    /// If the call gives up waiting, that alias stays, and the followers go on preparing.
+    /// If the call gives up waiting, the followers go on preparing the version, and nobody can delete it. That ends when
+    /// somebody sets the alias, even to the version that it names. The call needs feature version 6.
     ///
     /// - Parameter waiting: is told again and again, in a sentence, what the move waits for.
     /// - Throws: `deadlineExceeded` with the detail `reason`, `late` or `silent`, if the followers are not prepared;
-    ///   `preconditionFailed` if somebody else has moved one of the two aliases; and what `setAlias` throws.
+    ///   `preconditionFailed` if somebody else has changed the alias or prepared another move; and what `setAlias` throws.
     @discardableResult
     public func setAliasTogether(
         _ alias: String, of name: String, to version: String, options: TogetherOptions = TogetherOptions(),
         waiting: (@Sendable (String) -> Void)? = nil
     ) async throws(HoldfastError) -> TogetherResult {
-        if let refusal = Command.alias(AliasChange(name: name, alias: alias, .set(version))).refusal {
-            throw HoldfastError(refusal)
-        }
-        guard let next = FollowerReport.nextAlias(of: alias) else {
-            throw HoldfastError(
-                .invalidArgument,
-                "The alias is too long to move together with its followers. With '-next' at its end, it must fit "
-                    + "\(Limits.versionBytesMax) characters.")
-        }
+        var change = AliasChange(name: name, alias: alias, .prepare(version))
+        if let refusal = Command.alias(change).refusal { throw HoldfastError(refusal) }
         let target = try await resolve(ModelReference(parsing: "\(name)@\(version)"))
         if !options.allowIncomplete { try target.requireWhole() }
-        let previous = try await find(name, alias)?.version
-        try await check(alias, naming: previous, becoming: target, options.condition)
-        if let user = try await followers(of: name).followers.first(where: { $0.alias == next && !$0.isSilent }) {
-            throw HoldfastError(
-                .preconditionFailed,
-                "\(user.name) follows \(name)@\(next). Moving together would change and then delete that alias, so "
-                    + "nothing was changed. Let it follow an alias with another name.")
-        }
-        var condition: ModelAlias.Condition = previous.map { .names($0) } ?? .absent
-        var prepared = 0
-        if previous != target.version {
-            try await setAlias(next, of: name, to: target.version, allowIncomplete: options.allowIncomplete)
-            if let count = try await awaitFollowers(of: alias, preparing: target, as: next, options, waiting) {
+        var (condition, prepared) = (options.condition, 0)
+        let page = try await followed(name, alias)
+        if page.resolved?.version != target.version {
+            (change.step, change.allowsIncomplete) = (.prepare(target.version), options.allowIncomplete)
+            if condition == .absent { change.condition = .absent }
+            if case .names(let word) = condition { change.condition = .names(word) }
+            let outcome = try await router.command(.alias(change), deadline: deadline)
+            guard case .alias(let move) = outcome else { throw HoldfastError.unexpected(outcome) }
+            condition = move.previous.map { .names($0) } ?? .absent
+            if let count = try await awaitFollowers(of: alias, preparing: target, options, waiting) {
                 prepared = count
             } else if options.condition == nil {
                 condition = .names(target.version)
             }
+        } else if condition == nil, let ref = page.ref, ref == alias {
+            condition = .names(page.hubMove?.version ?? target.version)
         }
-        do throws(HoldfastError) {
-            let event = try await setAlias(
-                alias, of: name, to: target.version, if: condition, allowIncomplete: options.allowIncomplete)
-            await withdraw(next, from: target)
-            return TogetherResult(event: event, prepared: prepared)
-        } catch {
-            if error.code == .preconditionFailed { await withdraw(next, from: target) }
-            throw error
-        }
-    }
-
-    /// Refuses what the move would refuse, before any follower fetches a byte.
-    private func check(
-        _ alias: String, naming previous: String?, becoming target: ModelVersion, _ condition: ModelAlias.Condition?
-    ) async throws(HoldfastError) {
-        let name = target.name
-        guard previous != alias else {
-            throw HoldfastError(.alreadyExists, "\(name)@\(alias) is a version. Choose another name for the alias.")
-        }
-        var holds = condition != .absent || previous == nil
-        if case .names(let word) = condition { holds = try await find(name, word)?.version ?? word == previous }
-        guard holds else {
-            let now = previous.map { "names version \($0)" } ?? "does not exist"
-            throw HoldfastError(
-                .preconditionFailed,
-                "\(name)@\(alias) \(now), so nothing was changed. See what happened with: holdfast model log \(name)")
-        }
-        guard target.signers?.isEmpty != false,
-            let policy = try await policies(of: name).first(where: { $0.signedAliases.contains(alias) })
-        else { return }
-        throw HoldfastError(PolicyTable.Breach.unsigned(models: policy.models).refusal(name, target.version))
+        let event = try await setAlias(
+            alias, of: name, to: target.version, if: condition, allowIncomplete: options.allowIncomplete)
+        return TogetherResult(event: event, prepared: prepared)
     }
 
     /// Returns how many followers are prepared; nil if somebody else has made the same move meanwhile.
     private func awaitFollowers(
-        of alias: String, preparing target: ModelVersion, as next: String, _ options: TogetherOptions,
+        of alias: String, preparing target: ModelVersion, _ options: TogetherOptions,
         _ waiting: (@Sendable (String) -> Void)?
     ) async throws(HoldfastError) -> Int? {
         let end = NIODeadline.now() + TimeAmount(min(options.timeout ?? .seconds(600), .seconds(1_000_000_000)))
         var pause = TimeAmount.milliseconds(50)
         var gapsSince: [ServingStatus.Gap: NIODeadline] = [:]
         while true {
-            let aliases = try await find(target.name, target.version)?.aliases ?? []
-            if aliases.contains(alias) { return nil }
-            guard aliases.contains(next) else {
+            let page = try await followed(target.name, alias)
+            if page.resolved?.version == target.version { return nil }
+            guard page.rolledOut?.version == target.version, page.rollout == nil else {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "Somebody else has changed \(target.name)@\(next), so \(alias) was not moved. See what happened "
-                        + "with: holdfast model log \(target.name)")
+                    "Somebody else has changed \(target.name)@\(alias) or prepared another move, so this one was not "
+                        + "made. See what happened with: holdfast model log \(target.name)")
             }
             let asked = NIODeadline.now()
             let status = try await followers(of: target.name)
@@ -141,7 +104,7 @@ extension Store {
                 throw HoldfastError(
                     .deadlineExceeded,
                     "\(target.name)@\(alias) was not moved. \(reasons.joined(separator: " ")) The followers go on "
-                        + "preparing version \(target.version) as long as \(target.name)@\(next) names it.",
+                        + "preparing version \(target.version) until somebody sets the alias.",
                     details: ["reason": isSilent ? "silent" : "late"])
             }
             pause = min(pause + .milliseconds(50), .seconds(1))
@@ -155,15 +118,5 @@ extension Store {
             return "The follower \(follower.name) (\(follower.directory)) \(follower.isSilent ? "is silent" : state)."
         }
         return shown + (late.count > shownMax ? ["\(late.count) followers are late in all."] : [])
-    }
-
-    /// Deletes `ALIAS-next`, unless it names another version by now. It would keep its version from being deleted.
-    private func withdraw(_ next: String, from target: ModelVersion) async {
-        do throws(HoldfastError) {
-            try await deleteAlias(next, of: target.name, if: .names(target.version))
-        } catch {
-            guard error.code != .preconditionFailed else { return }
-            router.logger.error("The alias \(target.name)@\(next) may be left.", metadata: ["error": "\(error)"])
-        }
     }
 }
