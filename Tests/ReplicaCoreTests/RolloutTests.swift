@@ -120,14 +120,20 @@ import Testing
 
     // MARK: The state machine
 
-    private func started() throws -> TestSite {
+    /// `prod` names the first of three versions.
+    private func ready(features: UInt32) throws -> TestSite {
         var site = try TestSite(1)
-        try site.run(.raiseFeatures(to: FeatureVersion.fifth))
+        try site.run(.raiseFeatures(to: features))
         for number in UInt64(1)...3 {
             try site.run(.uploadBegin(UploadID(1, number), name: "m", version: nil))
             try site.publish("m", upload: UploadID(2, number), chunks: [Digest(number, 0, 0, 0)])
         }
         try site.run(.alias(AliasChange(name: "m", alias: "prod", .set("1"))))
+        return site
+    }
+
+    private func started(features: UInt32 = FeatureVersion.fifth) throws -> TestSite {
+        var site = try ready(features: features)
         try #require(try site.run(command(.start(version: "2", Self.options))).refusal == nil)
         return site
     }
@@ -140,10 +146,16 @@ import Testing
         try #require(try Rollout.list(at: site.replica.applier.readPoint, rows: site.replica.rows).first)
     }
 
+    private func table(_ site: TestSite) throws -> RefTable {
+        try ModelReader.refs(of: "m", at: site.position.revision, rows: site.replica.rows)
+    }
+
     private func aliases(_ site: TestSite) throws -> [String] {
-        try ModelReader.aliases(of: "m", at: site.position.revision, rows: site.replica.rows).aliases.map {
-            "\($0.name) \($0.version)"
-        }
+        try table(site).refs.map { "\($0.name) \($0.version)" }
+    }
+
+    private func change(_ alias: String, _ step: AliasChange.Step) -> Command {
+        .alias(AliasChange(name: "m", alias: alias, step))
     }
 
     private func advance(_ site: inout TestSite, to state: Rollout.State) throws -> Outcome {
@@ -226,6 +238,70 @@ import Testing
         var site = try startedAgain(.running, features: FeatureVersion.fifth)
         try site.run(rollBack())
         #expect(try aliases(site) == ["prod 1"] && record(site).progress.state == .superseded)
+    }
+
+    @Test(arguments: [Rollout.State.done, .undone])
+    func `with refs, a rollout needs no alias and protects its versions`(end: Rollout.State) throws {
+        var site = try started(features: FeatureVersion.sixth)
+        #expect(try aliases(site) == ["prod 1"] && table(site).isFollowed("2"))
+        #expect(try site.run(change("prod-next", .set("2"))).refusal == nil)
+        for other in [change("prod", .prepare("3")), .deletion(Deletion("m", ["2"], to: .deleted, isForced: true))] {
+            #expect(try site.run(other).refusal?.message.contains("under way") == true, "\(other)")
+        }
+        if end == .undone { #expect(try advance(&site, to: .undoing).refusal == nil) }
+        #expect(try advance(&site, to: end).refusal == nil && record(site).progress.state == end)
+        #expect(
+            try aliases(site) == [end == .done ? "prod 2" : "prod 1", "prod-next 2"] && table(site).prepared.isEmpty)
+    }
+
+    @Test func `a rollout from before the migration gives its alias back`() throws {
+        var site = try started()
+        try site.run(.raiseFeatures(to: FeatureVersion.sixth))
+        try site.run(change("other", .set("3")))
+        #expect(try table(site).since != nil && site.run(change("prod-next", .delete)).refusal != nil)
+        #expect(try advance(&site, to: .done).refusal == nil && aliases(site) == ["other 3", "prod 2"])
+    }
+
+    @Test(arguments: [FeatureVersion.fifth, FeatureVersion.sixth])
+    func `the longest alias can be rolled out with refs, and a tag never`(features: UInt32) throws {
+        var site = try ready(features: features)
+        let long = String(repeating: "a", count: 64)
+        try site.run(change(long, .set("1")))
+        try site.run(change("v1", .tag("1")))
+        for alias in [long, "v1"] {
+            let start = RolloutCommand(name: "m", alias: alias, .start(version: "2", Self.options))
+            #expect(
+                try (site.run(.rollout(start)).refusal == nil) == (alias == long && features == FeatureVersion.sixth))
+        }
+    }
+
+    @Test func `a rollout after a Hub upload starts from what the followers serve`() throws {
+        var site = try ready(features: FeatureVersion.sixth)
+        let (upload, chunk) = (UploadID(3, 1), Digest(4, 0, 0, 0))
+        try site.run(.uploadBegin(upload, name: "m", version: nil))
+        try site.run(.uploadAdd(upload, first: 0, ids: [chunk]))
+        var commit = Publication(
+            upload: upload, name: "m", version: nil, root: chunk, bytes: 10, chunks: 1, files: 1,
+            durableOn: [1, 2].map { Publication.Receipt(node: $0, incarnation: Incarnation($0, 0)) })
+        commit.placement = Placement(committingTo: "prod", parent: "1")
+        try #require(try site.run(.publish(commit)).refusal == nil)
+        #expect(try table(site).hubMove(of: "prod", in: "m")?.command == "holdfast model alias set m prod 4")
+        try #require(try site.run(command(.start(version: "prod", Self.options))).refusal == nil)
+        #expect(try aliases(site) == ["prod 1"] && record(site).from == "1" && record(site).to == "4")
+        #expect(try advance(&site, to: .done).refusal == nil && aliases(site) == ["prod 4"])
+        try site.run(rollBack())
+        #expect(try aliases(site) == ["prod 1"])
+    }
+
+    @Test(arguments: ["prod", "new"]) func `a prepared move protects its version until it is called off`(alias: String)
+        throws
+    {
+        var site = try ready(features: FeatureVersion.sixth)
+        let deletion = Command.deletion(Deletion("m", ["2"], to: .deleted))
+        #expect(try site.run(change(alias, .prepare("2"))).refusal == nil && aliases(site) == ["prod 1"])
+        #expect(try site.run(deletion).refusal?.message.contains("prepare version 2") == true)
+        #expect(try site.run(change(alias, alias == "prod" ? .set("1") : .delete)).refusal == nil)
+        #expect(try site.run(deletion).refusal == nil && aliases(site) == ["prod 1"])
     }
 
     @Test func `the deletion of the model ends the alarm`() throws {

@@ -169,7 +169,8 @@ def test_a_hub_upload_goes_on_and_nothing_deploys_it_before_it_is_whole(world):
     def upload(files, *others, **options):
         commit(door, "t/m", *(inline(*file) for file in files.items()), *others, **options)
     upload(old)
-    site("model", "alias", "set", "t/m", "prod", 1)
+    for alias in ("prod", "latest"):
+        site("model", "alias", "set", "t/m", alias, 1)
     follower = site.begin("model", "follow", "t/m", directory)
     eventually("the follower had version 1", lambda: (directory / "current").exists())
     upload(SHARDED)
@@ -177,9 +178,11 @@ def test_a_hub_upload_goes_on_and_nothing_deploys_it_before_it_is_whole(world):
     site("model", "pull", "t/m@2", world.path("pulled"), says="t/m@2 is incomplete")
     for words in (["alias", "set"], ["alias", "set", "--together"], ["rollout", "start"]):
         site("model", *words, "t/m", "prod", "latest", status=64, says="t/m@2 is incomplete")
+    site("model", "alias", "set", "t/m", "latest", 2, "--allow-incomplete")
     eventually("it had refused version 2", lambda: "t/m@2 is incomplete" in site("model", "serving", "--json").text)
     same(files_in(directory / "current"), old, "the follower has")
     upload({}, ("deletedFile", {"path": "model.safetensors"}))
+    site("model", "alias", "set", "t/m", "latest", 3)
     eventually("the follower had version 3", lambda: (directory / "current" / TWO).exists())
     follower.process.terminate()
 

@@ -391,7 +391,7 @@ def test_a_running_follower_repairs_its_pointer_and_its_folder(world, layout):
         harm()
         next(home.glob("?holdfast/lock")).write_text("")
         follower.process.send_signal(signal.SIGCONT)
-        site("model", "alias", "set", "a/b", "prod-next", number)  # This wakes the follower before its next tick.
+        site("model", "alias", "set", "a/b", "other", number)  # This wakes the follower before its next tick.
         until("the follower was ready again", is_ready, PATIENCE)
         same(files_in(in_force(directory, layout)), {"model.onnx": b"new"} if layout == "triton" else files, "in force")
     follower.stop()
@@ -415,7 +415,7 @@ def test_a_running_follower_leaves_triton_no_broken_link(world, lost):
         config.unlink()
     else:
         shutil.rmtree((home / lost).resolve())
-    site("model", "alias", "set", "a/b", "prod-next", 3)  # This wakes the follower before its next tick.
+    site("model", "alias", "set", "a/b", "other", 3)  # This wakes the follower before its next tick.
     until("all links were whole", lambda: all(map(os.path.exists, [config, home / "2/model.onnx", *home.iterdir()]))
           and os.readlink(config) == target, PATIENCE)
     same(files_in(in_force(home.parent, "triton")), {"model.onnx": b"2"}, "in force")

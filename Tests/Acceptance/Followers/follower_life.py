@@ -10,7 +10,9 @@ import subprocess
 
 from harness.checks import expect, same
 from harness.commands import new_token
+from harness.doors import node_door
 from harness.folders import files_in
+from harness.hub_commits import commit, inline
 from harness.libraries import INTERPOSER, compiled
 from harness.node import Node
 from harness.pairs import follow
@@ -79,11 +81,13 @@ def test_a_follower_says_what_is_wrong_with_a_name(world):
     expect("run code" not in said, f"the policy allows code, but: {said}")
 
     latest = Follower(site, MODEL)
-    release(site, "2", "prod-next")
+    site.publish(f"{MODEL}@2")
+    together = site.begin("model", "alias", "set", MODEL, "prod", 2, "--together", "--expect", 9, "--timeout", PATIENCE)
     expect(follower.wait("prepared", version="2")["fetchedBytes"] > 0, "nothing was fetched for the next version")
     has(follower, site, "1")
     serves(latest, site, "2")
     move(site, "2")
+    together.end(0)
     same(serves(follower, site, "2")["fetchedBytes"], 0, "a prepared version has cost")
     site("model", "rollback", MODEL, "prod")
     same(serves(follower, site, "1")["fetchedBytes"], 0, "a rollback has cost")
@@ -193,7 +197,7 @@ def test_the_engine_ends_on_the_version_in_force(world):
 
 
 def test_a_follower_leaves_what_belongs_to_others(world):
-    """Another alias's version is not ready, a user's .holdfast stays, and so does an ALIAS-next that has followers."""
+    """Another alias's version is not ready, a user's .holdfast stays, and a move of prod leaves prod-next alone."""
     site, directory, foreign = world.site(), world.path("followed"), world.path("foreign")
     release(site, "1")
     release(site, "2", "prod-next")
@@ -204,8 +208,9 @@ def test_a_follower_leaves_what_belongs_to_others(world):
 
     canary = Follower(site, f"{MODEL}@prod-next", directory, "--name", "canary")
     canary.serves("2")
-    eventually("the node knew the follower", lambda: site.json("model", "serving")["followers"])
-    site("model", "alias", "set", MODEL, "prod", "2", "--together", status="failure", says="canary follows")
+    site.publish(f"{MODEL}@3")
+    site("model", "alias", "set", MODEL, "prod", "3", "--together", "--timeout", PATIENCE)
+    same(site.json("model", "show", f"{MODEL}@prod-next")["version"], "2", "prod-next names")
     canary.stop()
     site.nodes[0].kill()
     Follower(site, PROD, directory, "--once", "--timeout", 1).end("failure")
@@ -354,6 +359,31 @@ def test_a_follower_ends_with_its_input(world):
     expect(process.stdout.readline().startswith(f"ready with {MODEL}@1 in ".encode()), "the first line is not 'ready'")
     process.communicate(timeout=PATIENCE)
     same(process.returncode, 0, "the status is")
+
+
+def test_a_follower_never_serves_a_part_of_a_hub_upload(world):
+    """An upload has two commits. Followers keep what they have, and they and the status say how to deploy it."""
+    site, deploy = world.site(), f"holdfast model alias set {MODEL} latest"
+    door, old = node_door(site), {"a.txt": b"old a", "b.txt": b"old b"}
+    commit(door, MODEL, *(inline(*file) for file in old.items()))
+    site("model", "follow", MODEL, world.path("fresh"), "--once", status="failure", says=f"{deploy} 1")
+    follower = Follower(site, f"{MODEL}@main")
+    follower.wait("waiting", says=f"{deploy} 1")
+    move(site, "1", "latest")
+    follower.serves("1")
+
+    for version, path in enumerate(old, 2):
+        commit(door, MODEL, inline(path, b"new"))
+        follower.wait("notice", says=f"{deploy} {version}")
+        same(files_in(follower.directory / "current"), old, "the follower has")
+    Follower(site, MODEL, None, "--once").end(0).serves("1")
+    eventually("the status named the command", lambda: f"{deploy} 3" in json.dumps(site.status()["conditions"]))
+    same([each["isBehind"] for each in site.json("model", "serving")["followers"]], [False], "it is behind")
+
+    site("model", "alias", "set", MODEL, "latest", 3, says="names version 3 now")
+    follower.serves("3")
+    same([each["version"] for each in follower.events if each["event"] in ("ready", "switched")], ["1", "3"], "it had")
+    eventually("the condition ended", lambda: not site.condition("followers-held"))
 
 
 def test_a_follower_of_latest_leaves_a_retired_version(world):

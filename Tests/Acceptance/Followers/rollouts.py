@@ -154,7 +154,7 @@ def test_others_cannot_disturb_a_rollout_but_a_move_ends_it(world):
     site = fleet.site
     fleet.hold()
     for words in (f"rollout start {MODEL} prod 2", f"alias set {MODEL} prod 2 --together",
-                  f"alias delete {MODEL} prod-next", f"delete {MODEL}@2 --now --force",
+                  f"delete {MODEL}@2 --now --force",
                   f"delete {MODEL} --all --force"):
         site("model", *words.split(), status=2, says="is under way")
     move(site, "1")

@@ -111,7 +111,7 @@ def test_reports_stay_within_their_token(world):
 
 
 def test_an_alias_moves_when_all_are_prepared(world):
-    """--together waits for every follower, heeds conditions and policies, and leaves ALIAS-next only if it gives up."""
+    """--together waits for every follower, heeds conditions and policies, and protects its version if it gives up."""
     site = world.site()
     roots = with_versions(site, 3)
     key = world.path("key")
@@ -124,7 +124,7 @@ def test_an_alias_moves_when_all_are_prepared(world):
     site(*together(9), status=3)
     site(*together(1), says="already")
     site(*together(2)[:-1], "--expect", 1, status=64, says="only with --together")
-    for alias, says in [("a" * 60, "too long"), ("latest", "highest version"), ("7", "not a number")]:
+    for alias, says in [("latest", "Every push moves"), ("7", "not a number")]:
         site("model", "alias", "set", "team/m", alias, 2, "--together", status=64, says=says)
     same(aliases(site), {"prod": "1"}, "after the refusals the aliases are")
     site(*together(2, "--if", 1), says="No follower")
@@ -132,7 +132,9 @@ def test_an_alias_moves_when_all_are_prepared(world):
 
     def waiting(version, *options):
         command = site.begin(*together(version, *options, "--timeout", PATIENCE))
-        eventually("prod-next had moved", lambda: aliases(site).get("prod-next") == str(version))
+        question = {"name": "team/m", "isNewestFirst": False, "resolving": "prod", "withRollout": True}
+        eventually("the move was prepared",
+                   lambda: ask(connection, "model.log", **question).get("rolledOut", {}).get("version") == str(version))
         return command
 
     with line(site) as connection:
@@ -141,15 +143,14 @@ def test_an_alias_moves_when_all_are_prepared(world):
         report(connection, "canary", alias="canary")
         late = site(*together(3, "--expect", 3, "--timeout", 5), status=69, says="b (/d) has failed (The disk is full")
         expect("2 of 3" in late.text and "follower a" not in late.text, late.text)
-        same(aliases(site), {"prod": "2", "prod-next": "3"}, "after a timeout the aliases are")
+        same(aliases(site), {"prod": "2"}, "after a timeout the aliases are")
+        site("model", "delete", "team/m@3", status=2, says="holdfast model alias set team/m prod 2")
 
         first = waiting(1)
         second = waiting(3)
-        first.end(2, "Somebody else has changed team/m@prod-next")
+        first.end(2, "Somebody else has changed team/m@prod")
         site("model", "alias", "set", "team/m", "prod", 1)
-        report(connection, "a", servedRoot=roots["1"], preparedRoot=roots["3"])
-        report(connection, "b", servedRoot=roots["1"], preparedRoot=roots["3"])
-        second.end(2, "names version 1")
+        second.end(2, "Somebody else has changed team/m@prod")
         same(aliases(site), {"prod": "1"}, "after another move the aliases are")
 
         report(connection, "a", servedRoot=roots["1"], preparedRoot=roots["2"])

@@ -97,7 +97,7 @@ final class SimulatedRollouts: RolloutServices, @unchecked Sendable {
     private var named: String? {
         let process = node.process
         return process.read(nil) { rows throws(RowError) in
-            try ModelReader.aliases(of: name, at: process.applier.state.revision, rows: rows)[
+            try ModelReader.refs(of: name, at: process.applier.state.revision, rows: rows)[
                 SimulatedFleet.alias]?.version
         }
     }
