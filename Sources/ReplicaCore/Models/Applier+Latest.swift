@@ -144,7 +144,8 @@ extension Applier {
                     targets.append(version)
                     continue
                 }
-                if targets.last == version { targets.removeLast() }
+                // Several rollbacks may have returned to this move.
+                while targets.last == version { targets.removeLast() }
                 if targets.isEmpty, try isDone(Stop(version: version, isByHub: cause == .hubCommit), &group) { return }
             }
             place = page.more ? page.entries.last?.place : nil
