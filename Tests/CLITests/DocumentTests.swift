@@ -108,6 +108,16 @@ import Testing
         #expect(Figure("put.p50", 300, "us", limit: 100).ratio == 3)
     }
 
+    @Test func waitingForReadyNeedsTheFeaturesThatAllMembersKnow() {
+        var nodes = [1, 2].map { ClusterStatus.Node(id: $0, endpoint: "h:1", role: .follower, complete: true) }
+        (nodes[0].featureVersion, nodes[1].featureVersion) = (6, 5)
+        var status = ClusterStatus(cluster: "c", lineage: "", term: 1, leader: 1, revision: 1, nodes: nodes)
+        status.featureVersion = 5
+        #expect(ClusterCondition.ready.holds(in: status))
+        status.nodes[1].featureVersion = 6
+        #expect(!ClusterCondition.ready.holds(in: status))
+    }
+
     @Test func waitingForReadyNeedsALeaderAndEveryMember() {
         func status(_ leader: UInt64?, _ nodes: [ClusterStatus.Node]) -> ClusterStatus {
             ClusterStatus(cluster: "c", lineage: "", term: 1, leader: leader, revision: 1, nodes: nodes)

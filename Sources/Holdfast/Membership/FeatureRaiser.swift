@@ -21,7 +21,7 @@ final class FeatureRaiser: @unchecked Sendable {
     private var isRaising = false
 
     /// How long a member may take to seal its directory: one small file and two fsyncs.
-    private static let patience = TimeAmount.seconds(5)
+    static let patience = TimeAmount.seconds(5)
 
     init(
         replica: Replica, peers: Peers, versions: PeerVersions, state: MemberState, seal: FeatureSeal, logger: Logger
@@ -52,12 +52,19 @@ final class FeatureRaiser: @unchecked Sendable {
     }
 
     /// Returns when no attempt is under way, or when one has taken too long.
-    func attemptEnded() async {
-        let deadline = NIODeadline.now() + Self.patience
+    func attemptEnded(within patience: TimeAmount = FeatureRaiser.patience) async {
+        let deadline = NIODeadline.now() + patience
         while await replica.loop.run({ self.isRaising }), .now() < deadline, !Task.isCancelled {
             // Cancellation ends the pause, and then the loop.
             try? await Task.sleep(for: .milliseconds(2))
         }
+    }
+
+    /// Raises the version of a store that has no other member. Only a disk that takes no writes can prevent that, and
+    /// such a store must still open for reads.
+    func raiseAlone() async {
+        await replica.loop.run { self.check() }
+        await attemptEnded(within: .minutes(1))
     }
 
     /// Asks every member to seal its directory; the answer names those who did.

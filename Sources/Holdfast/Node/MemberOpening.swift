@@ -113,7 +113,7 @@ struct MemberOpening: Sendable {
             if let door { try await member.takePlace(at: door, doorway, configuration, isNew: isNew) }
             if isLocal { try await member.settle() }
             // A store that lives for one command must not apply it by the rules of an older release.
-            if isLocal { await member.raiser.attemptEnded() }
+            if isLocal { await member.raiser.raiseAlone() }
             await member.open()
             return member
         } catch {

@@ -46,8 +46,9 @@ struct StatusVerb: AsyncParsableCommand {
         discussion: """
             The exit status is 0 if the cluster has a leader, and 69 if not. The status is printed in both cases.
 
-            --wait ready waits until all nodes answer and one of them leads. --wait complete also waits until every \
-            node holds all models. If the timeout passes first, or if no node has a model, the exit status is 69.
+            --wait ready waits until all nodes answer, one of them leads, and the cluster uses the newest feature \
+            version that all of them know. --wait complete also waits until every node holds all models. \
+            If the timeout passes first, or if no node has a model, the exit status is 69.
 
             Example:
               holdfast cluster status

@@ -58,7 +58,7 @@ struct ClusterDocument: Encodable {
 
 /// What `cluster status --wait` waits for.
 enum ClusterCondition: String, CaseIterable {
-    /// A leader, and every configured member answers and has its vote.
+    /// A leader, and every configured member answers and has its vote. The cluster uses all features that they know.
     case ready
     /// As ready, and every member holds every published byte.
     case complete
@@ -67,6 +67,7 @@ enum ClusterCondition: String, CaseIterable {
     func holds(in status: ClusterStatus) -> Bool {
         guard status.leader != nil, !status.nodes.isEmpty else { return false }
         guard !status.conditions.contains(where: { $0.id == "joining" || $0.id == "node-silent" }) else { return false }
+        guard status.featureVersion >= status.nodes.map(\.featureVersion).min() ?? 0 else { return false }
         return status.nodes.allSatisfy { node in
             guard node.role != .unreachable, node.role != .candidate, !node.quarantined, !node.voteWithheld else {
                 return false

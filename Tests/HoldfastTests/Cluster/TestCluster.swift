@@ -117,10 +117,14 @@ final class TestCluster: Sendable {
         nodes.withLock { $0[id] = node }
     }
 
-    /// Starts every member that does not run and waits for a leader.
+    /// Starts every member that does not run and waits for a leader that uses all features which the members know.
     func start() async throws {
         for id in ids where !running.contains(id) { try await start(id) }
-        _ = try await leader()
+        let known = try running.compactMap { try node($0).member?.seal.known }.min() ?? 0
+        try await eventually("the feature version has risen") {
+            let leader = try await self.leader()
+            return try self.node(leader).member?.state.now.featureVersion ?? 0 >= known
+        }
     }
 
     func stop(_ id: UInt64) async throws {
