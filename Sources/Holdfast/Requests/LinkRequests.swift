@@ -13,7 +13,7 @@ enum LinkRequests {
     /// Which published versions may lack chunks at your site? The members look at their disks first.
     static let missingVersions = Request(
         "site.missingVersions", Nothing.self, answers: VersionNames.self, for: .otherSite, at: .leader)
-    /// What keeps you from following?
+    /// What keeps you from following, and which feature version do you use?
     static let trouble = Request(
         "site.trouble", Nothing.self, answers: StandbyTrouble.self, for: .otherSite, at: .leader)
     /// A client has seen this epoch at the other site. The node answers once its own site has heard of the epoch.
@@ -48,6 +48,7 @@ enum LinkRequests {
                 let state = site.node.state
                 var trouble = StandbyTrouble(site.knownStatus(state.site, at: state.applied.revision))
                 trouble.primary = trouble.primary.map { known in site.node.connections.stated.withLock { $0 } ?? known }
+                trouble.featureVersion = state.featureVersion
                 return trouble
             },
             .task(epoch) { (word, call) async throws(HoldfastError) in

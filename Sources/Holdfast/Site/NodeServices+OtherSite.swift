@@ -76,6 +76,11 @@ extension NodeServices {
         return StandbyTrouble(fault: short(fault), obstacle: short(said.obstacle), traffic: said.traffic)
     }
 
+    /// The feature version that the other site uses; nil if its release does not say.
+    func featureVersion(at peer: SitePeer) async throws(ReplicaCore.Refusal) -> UInt32? {
+        try await ask(peer, LinkRequests.trouble, Nothing()).featureVersion
+    }
+
     private func ask<Input, Answer>(
         _ peer: SitePeer, _ request: Request<Input, Answer>, _ input: Input, patience: TimeAmount = patience
     ) async throws(ReplicaCore.Refusal) -> Answer {

@@ -120,6 +120,8 @@ extension SiteService {
                     primary: primary, lineage: welcome.lineage, epoch: welcome.epoch, position: .start,
                     branches: branches)))
         try await requireExchange(with: primary, deadline: deadline)
+        // The operator's next command may be a promotion, and then nobody could be asked.
+        await beginRefsIfDue()
         // The operator's next command may come with a token of the primary. If this takes long, it goes on by itself.
         let end = min(deadline, .now() + Self.levelTime)
         while !isVouched, node.leads, .now() < end, !Task.isCancelled { await pause() }

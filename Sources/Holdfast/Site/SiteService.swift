@@ -53,7 +53,9 @@ final class SiteService: Sendable {
         async let witnessed: Void = witness.run()
         async let vouched: Void = keepVouched()
         async let watched: Void = standby.run()
+        async let begun: Void = awaitRefs()
         await leader.run()
+        await begun
         await watched
         await vouched
         await witnessed

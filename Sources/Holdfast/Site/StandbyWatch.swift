@@ -11,6 +11,8 @@ struct StandbyTrouble: Codable, Sendable, Equatable {
     var traffic: SiteStatus.Traffic?
     /// The addresses that it polls.
     var primary: [String]?
+    /// The feature version that its site uses. Release 0.3.0 does not say.
+    var featureVersion: UInt32?
 }
 
 extension StandbyTrouble {

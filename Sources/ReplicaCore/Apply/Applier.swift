@@ -391,7 +391,7 @@ package struct Applier: Sendable {
 
     /// The same on every node whatever its build knows: a build that knows less stops by itself
     /// (`ReplicatedState.featureVersion`).
-    private mutating func raiseFeatures(to version: UInt32, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+    mutating func raiseFeatures(to version: UInt32, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         guard version > featureVersion else { return .done(revision: state.revision) }
         // A restore by release 0.2.0 can leave the count below the numbers in the rows, or in the other site's range.
         if featureVersion < FeatureVersion.fifth, version >= FeatureVersion.fifth {

@@ -91,6 +91,11 @@ extension Applier {
                     guard SiteCommand.stage(stage).refusal == nil, case .upload = try applier.stage(stage, &group)
                     else { throw broken }
                 }
+                // The rise itself makes no revision, so the archive lacks it.
+                for case .put(.system, let key, let value, _) in next.effects
+                where RefTable.isSecondFormat(key: key, value: value) {
+                    _ = try applier.raiseFeatures(to: FeatureVersion.sixth, &group)
+                }
                 try applier.replay(next.effects, of: entry, time: next.time, &group)
                 guard applier.position == position else { throw broken }
                 try applier.settleVersions(in: next.effects, &group)

@@ -34,6 +34,7 @@ package enum NewLineage {
             batch.delete(RowKey.site)
         }
         batch.delete(RowKey.siteProgress)
+        batch.delete(RowKey.awaitsOtherSite)
         batch.put(RowKey.members, Members(voters: [member]).encoded())
         batch.put(RowKey.lineage, [1] + lineage.bytes)
         if leaps { batch.put(RowKey.leapDue, [1]) } else { batch.delete(RowKey.leapDue) }

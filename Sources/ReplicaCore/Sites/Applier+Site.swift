@@ -69,6 +69,8 @@ extension Applier {
         let before = site
         site = record
         group.overlay.putUnread(RowKey.site, site.encoded())
+        // A new standby may have the newer release, and its primary not.
+        if before.role == .alone, site.role == .standby, hasRefs { awaitOtherSite(&group) }
         switch consequence {
         case .nothing:
             guard case .admit = command, isNewPeer else { break }
@@ -273,14 +275,7 @@ extension Applier {
                 }
             }
         }
-        if bringsRefs {
-            // A member of an older release refuses this shipment too.
-            guard featureVersion >= FeatureVersion.sixth else {
-                return .refused(
-                    Refusal(.unavailable, "The primary uses feature version 6. Upgrade all nodes of this site."))
-            }
-            beginRefs(&group)
-        }
+        if bringsRefs, let refusal = acceptRefs(&group) { return .refused(refusal) }
         for (entry, next) in zip(shipment.entries, decoded) {
             try replay(next.effects, of: entry, time: next.time, &group)
         }

@@ -7,7 +7,7 @@ internal import Primitives
 // reaches the standby and the archive with that change, and a rewind or a restore takes both back together.
 extension Applier {
     /// As `ReplicatedState.hasRefs`.
-    var hasRefs: Bool { featureVersion >= FeatureVersion.sixth && !(awaitsOtherSite && site.peer != nil) }
+    var hasRefs: Bool { featureVersion >= FeatureVersion.sixth && !awaitsOtherSite }
 
     /// Puts off the migration until the other site, if there is one, can follow it.
     mutating func awaitOtherSite(_ group: inout ApplyGroup) {
@@ -20,6 +20,15 @@ extension Applier {
         guard awaitsOtherSite else { return }
         awaitsOtherSite = false
         group.overlay.delete(RowKey.awaitsOtherSite)
+    }
+
+    /// Begins the refs because the primary sends a migrated table, or refuses it as a member of release 0.3.0 does.
+    mutating func acceptRefs(_ group: inout ApplyGroup) -> Refusal? {
+        guard featureVersion >= FeatureVersion.sixth else {
+            return Refusal(.unavailable, "The primary uses feature version 6. Upgrade all nodes of this site.")
+        }
+        beginRefs(&group)
+        return nil
     }
 
     /// The table in which every name means what it means now.
@@ -57,7 +66,7 @@ extension Applier {
         point.revision = nextRevision
         let all = try ModelReader.versions(of: name, at: point, rows: group.overlay)
         var old = all.filter { $0.publishedRevision < since }.map(\.resolvable)
-        if let from = old.first(where: { $0.word == last }) {
+        if let from = all.first(where: { $0.version == last })?.resolvable {
             old.removeAll { other in
                 guard other.fetched == nil else { return other.word == from.word }
                 return from.fetched != nil || !ModelName.precedes(other.word, from.word)

@@ -44,7 +44,7 @@ extension NodeParts {
         facts.missingBytes = chunks.completeness.missingBytes
         facts.trailComplaint = site.witness.complaint
         facts.abuse = abuse.conditions
-        facts.measured = measuredConditions
+        facts.measured = measuredConditions + refConditions
         facts.backups = backups.conditions
         facts.bucket = bucket.conditions
         facts.serving = servingConditions

@@ -104,6 +104,7 @@ extension Applier {
                 return .refused(refusal)
             }
         }
+        if step.spans.contains(where: \.bringsRefs), let refusal = acceptRefs(&group) { return .refused(refusal) }
         for range in ranges { stage(range, in: &seed, &group) }
         for model in models {
             if let place = openPlace(of: model.record.upload) { close(place, as: model.version, &group) }

@@ -113,6 +113,16 @@ package struct SeedSpan: Sendable, Hashable {
         }
         return publishes
     }
+
+    /// Whether it has a migrated table of refs. Those come before the versions, by their keys.
+    var bringsRefs: Bool {
+        rows.contains { row in
+            guard let found = row.key.withUnsafeBytes({ RowKey.decodeVersion($0) }), found.space == .system,
+                let record = row.value.withUnsafeBytes({ VersionRecord($0) })
+            else { return false }
+            return RefTable.isSecondFormat(key: found.key[...], value: row.value.dropFirst(record.valueOffset))
+        }
+    }
 }
 
 /// Ranges that follow each other, from where the seed is.
