@@ -80,7 +80,8 @@ extension TestSite {
         var site = try site()
         try site.push(4, "best")
         #expect(try site.alias("best", .set("1")) == .alreadyExists)
-        for name in ["latest", "9", "", "a/b"] { #expect(try site.alias(name, .set("1")) == .invalidArgument) }
+        for name in ["9", "", "a/b"] { #expect(try site.alias(name, .set("1")) == .invalidArgument) }
+        #expect(try site.alias("latest", .delete) == .invalidArgument)
         try site.alias("prod", .set("1"))
         #expect(try site.push(5, "prod").refusal?.code == .alreadyExists)
         #expect(try site.push(6, "latest").refusal?.code == .alreadyExists)

@@ -23,7 +23,14 @@ extension Process {
     }
 
     func careForBucket() {
-        guard let bucket = world.bucket else { return }
+        guard let bucket = world.bucket else {
+            // A site without a bucket must rise too, or it cannot follow the refs of the other one.
+            let mustRise = world.sites?.worlds.contains { $0.bucket != nil } == true
+            if mustRise, raft.role == .leader, applier.featureVersion < FeatureVersion.known {
+                submit(.raiseFeatures(to: FeatureVersion.known))
+            }
+            return
+        }
         if raft.role == .leader { operate(bucket) }
         guard let record = applier.bucket else { return }
         if bucket.hasClones, bucket.clone?.runs != true, !world.isCalm, record.takesChunks, record.objects > 0,
