@@ -49,7 +49,6 @@ def start_pair(program, work, network):
         site.command_seconds = 120
         site.format(3, site.work.name, host)
         site.start_all("--timeout", 60)
-    until("the feature versions rose", lambda: all(site.status()["featureVersion"] >= 3 for site in sites), 60, 0.1)
     follow(second, first)
     await_site(second, "in step", lambda status: status["revision"] > 0)
     second.token = first.token
@@ -59,6 +58,11 @@ def start_pair(program, work, network):
 def await_standby(primary, standby):
     """A standby applies a publish only when it has the chunks."""
     standby("key", "list", "nothing", "--min-revision", primary.json("site", "status")["revision"], "--timeout", 80)
+
+
+def await_refs(primary: Callable[..., object], model: str) -> None:
+    """Waits until an upgraded primary knows that its standby has risen too. Then this command changes nothing."""
+    primary("model", "alias", "set", model, "latest", "latest", "--timeout", 60)
 
 
 def switch_over(primary, standby):

@@ -14,7 +14,7 @@ def read(door, name, revision="main"): return door.get(f"/{name}/resolve/{revisi
 
 
 def write_in_every_way(site, hub, org):
-    """The older member must be able to apply each of these."""
+    """Gateways are upgraded last. Both releases must apply each of these in the same way."""
     door = Gateway(site, "--upstream", hub.url, "--upstream-allow", f"{org}/*").acting(site.token)
     commit(door, f"{org}/old", inline("f", b"1"))
     door.request("POST", f"/api/models/{org}/old/tag/main", {"tag": "v1"})
@@ -44,7 +44,6 @@ def test_names_that_the_older_release_has_made_stay_readable(world):
         eventually("both commits were whole", lambda: len(site.versions()) == 2)
 
         first, second, last = site.nodes
-        site.world = world
         for node in (first, second):
             restart(site, node, world)
         for leader in (last, first):
@@ -53,6 +52,7 @@ def test_names_that_the_older_release_has_made_stay_readable(world):
         site("cluster", "transfer-leader", last.number)
         same(site.pull(f"led-by-{first.number}/new@dev"), {"f": b"dev"}, "at the older member, the branch has")
         restart(site, last, world)
+        site.world = world
         await_features(site)
 
         hub.stop()

@@ -4,6 +4,7 @@ import contextlib
 
 from harness.checks import expect, same
 from harness.folders import write_files
+from harness.pairs import await_refs
 from harness.waits import eventually
 
 from . import contents, doors
@@ -87,6 +88,7 @@ def sites(world, recorded):
     token = (world.work / "standby/admin.token").read_text().strip()
     primary, standby = (world.client(node, token=token) for node in nodes)
     eventually("the sites were connected", lambda: standby.json("site", "status")["link"] == "connected")
+    await_refs(primary, "tiny")
     contents.compare_node(standby, recorded)
     contents.compare_files(standby, recorded["files"], "--stale")
     contents.compare_answers(standby, recorded["standby"])
@@ -209,9 +211,12 @@ def followers(world, recorded):
 
 
 def fetched(world, recorded):
-    """Fetched files are not fetched again, and the rest of a model joins them. S3 keys and an OCI digest still work."""
+    """Fetched files are not fetched again, also not by an import. S3 keys and an OCI digest still work."""
     node, = start(world, recorded)
     client, hub = world.client(node), doors.upstream(world)
+    client("cluster", "status", "--wait", "ready")
+    # Single files are no versions. The downloads below show that the cluster has them.
+    del recorded["answers"]["model list --partial"]
     contents.compare(client, recorded)
     door = doors.Door.of(node, client.environment["HOLDFAST_TOKEN"])
     doors.pull_image(door, "org/whole", recorded["digest"])
@@ -223,7 +228,8 @@ def fetched(world, recorded):
         for name, files in doors.UPSTREAM.items():
             for path, data in files.items():
                 expect(door.get(f"/{name}/resolve/main/{path}").body == data, f"{path} of {name} has other bytes")
-        eventually("the model was whole", lambda: len(client.json("model", "list")["models"]) == 2)
+    same(len(client.json("model", "list")["models"]), 1, "after the reads, the number of versions is")
+    client("model", "import", "hf://org/part", "--upstream", hub.url)
     expect(hub.downloads().keys() == {"F32.safetensors", "vocabulary.txt"}, f"it has fetched {hub.downloads()}")
     contents.compare_files(client, {"org/part": hashes(doors.UPSTREAM["org/part"])})
 
