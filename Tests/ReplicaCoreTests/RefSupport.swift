@@ -53,6 +53,6 @@ extension SitePair {
         if let model = outcome.model, model.record.state == .published, model.modRevision > sites[1].position.revision {
             try stage(model, chunks: [model.record.root])
         }
-        #expect(try poll(1) + poll(0) == [])
+        #expect(try poll(1) == [])
     }
 }

@@ -1,12 +1,20 @@
 internal import Logging
 internal import ReplicaCore
+internal import Synchronization
 
 // A site of release 0.3.0 cannot follow a primary that has refs. So each site begins them once the other has risen too.
 extension SiteService {
     /// Asks the other site while this one waits for it, until the task is cancelled.
     func awaitRefs() async {
-        while await node.sleeps(.milliseconds(500)) { await beginRefsIfDue() }
+        while await node.sleeps(.milliseconds(500)) {
+            await beginRefsIfDue()
+            let waits = node.leads && node.state.awaitsOtherSite
+            vainQuestions.withLock { $0 = waits ? $0 + 1 : 0 }
+        }
     }
+
+    /// Whether this leader waits for longer than a new pair does.
+    var areRefsLate: Bool { vainQuestions.withLock { $0 > 4 } }
 
     /// Asks once. After a failure, `awaitRefs` asks again.
     func beginRefsIfDue() async {

@@ -18,6 +18,8 @@ final class SiteService: Sendable {
     let bucket: BucketService
     let gate = SiteGate()
     let isDrilling = Mutex(false)
+    /// How often in a row this leader has asked the other site without beginning the refs.
+    let vainQuestions = Mutex(0)
     let settings = SiteSettings()
     let logger: Logger
 

@@ -160,4 +160,6 @@ def test_weights_cross_while_the_primary_is_upgraded_first(world):
     """The old standby follows a mixed primary, and then a new one."""
     with upgrading(world) as upgrade:
         upgrade.upgrade_primary()
+        eventually("the primary named the old standby", lambda: any(
+            "The other site has not confirmed" in each["text"] for each in upgrade.primary.status()["conditions"]))
         upgrade.upgrade_standby()

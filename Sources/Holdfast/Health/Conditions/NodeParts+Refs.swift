@@ -1,11 +1,7 @@
-internal import RaftCore
-internal import ReplicaCore
-
 extension NodeParts {
     /// What the leader says while the refs wait for the other site.
     var refConditions: [Condition] {
-        let now = state.now
-        guard now.leadership.role == .leader, now.replicated.awaitsOtherSite else { return [] }
+        guard site.areRefsLate else { return [] }
         return [
             Condition(
                 ConditionFacts.Kind.upgradeUnfinished, node: nil,
