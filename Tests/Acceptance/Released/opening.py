@@ -238,6 +238,11 @@ def tags(world, recorded):
     """Each tag and branch has its file, commit ID and ETag, and a pinned commit ID still names the same file."""
     node, = start(world, recorded)
     client = world.client(node)
+    # The release kept each tag as a version, and listed it only as that.
+    listed = recorded["answers"]["model alias list"][0]["aliases"]
+    listed += [{"alias": tag, "version": version, "isTag": True}
+               for tag, version in {"again": "again-0.hub.1", "kept": "kept"}.items()]
+    listed.sort(key=lambda each: each["alias"])
     contents.compare(client, recorded)
     door = doors.Door.of(node, client.environment["HOLDFAST_TOKEN"])
     for ref, wanted in recorded["refs"].items():
