@@ -214,20 +214,18 @@ class Tour:
         show("holdfast events")
 
     def delete_by_mistake(self) -> None:
-        heading("5. The model is deleted by mistake, and comes back from a backup")
+        heading("5. The model is deleted by mistake, and comes back")
         narrate("A deletion can be undone for a day, and a version with an alias cannot be deleted. "
                 "This command overrides both. The standby copies the mistake within a second.")
         show(f"holdfast model delete {NAME} --all --now --force")
         check(not self.east.json("model", "list")["models"], "the model is still there")
         self.traffic.await_answers("1")
-        narrate("The server keeps the version that it has. And each push has started a backup.")
-        self.traffic.expected["2"] = self.expected
-        with self.timing("The deleted model is back, and is served"):
-            show(f"holdfast backup extract --model {NAME}@1")
-            show(f"holdfast model alias set {NAME} prod 2")
-            self.await_version("2")
+        narrate("The server keeps the version that it has. And each push has started a backup. "
+                "An undelete takes the bytes from wherever they still are.")
+        with self.timing("The deleted model is back"):
+            show(f"holdfast model undelete {NAME}@1")
         show(f"holdfast model verify {NAME}@prod --signer ci.pub")
-        narrate("The same bytes are back with their signature, as version 2. The server has switched to it.")
+        narrate("The same bytes are back under the same name, with their signature and their alias.")
 
     def await_version(self, version: str) -> None:
         wait_until(f"the server answers with version {version}", lambda: self.traffic.predict([0]) == version)
@@ -252,11 +250,11 @@ class Tour:
         (self.weights / "README.md").write_text("This version was released from the second site.\n")
         (self.weights / "model.sig").unlink()
         self.sign()
-        self.traffic.expected["3"] = self.expected
-        show(f"holdfast model push {NAME}@3 weights {self.at(west)}")
+        self.traffic.expected["2"] = self.expected
+        show(f"holdfast model push {NAME}@2 weights {self.at(west)}")
         with self.timing("The server follows an alias of the new primary"):
-            show(f"holdfast model alias set {NAME} prod 3 {self.at(west)}")
-            self.await_version("3")
+            show(f"holdfast model alias set {NAME} prod 2 {self.at(west)}")
+            self.await_version("2")
         narrate("East gets its power back. It hears of the new primary, and becomes the standby by itself.")
         with self.timing("The first site is back, and has caught up"):
             for node in nodes:
@@ -278,15 +276,15 @@ class Tour:
         write_nonsense(self.weights)
         (self.weights / "model.sig").unlink()
         self.sign()
-        show(f"holdfast model push {NAME}@4 weights")
-        show(f"holdfast model alias set {NAME} edge 3")
+        show(f"holdfast model push {NAME}@3 weights")
+        show(f"holdfast model alias set {NAME} edge 2")
         with checking_servers(self.east, f"{NAME}@edge") as addresses, counting_answers(addresses) as answers:
             with self.timing("The bad version is caught, and the rollout is undone"):
-                show(f"holdfast model rollout start {NAME} edge 4 --at-once 1 --soak 10s", statuses=(1,), says="kitten")
+                show(f"holdfast model rollout start {NAME} edge 3 --at-once 1 --soak 10s", statuses=(1,), says="kitten")
             check(self.ask(self.east, f"model rollout status {NAME} edge")["admitted"] == 1, "it has reached more")
             show("holdfast status", statuses=(1,))
-        check(self.ask(self.east, f"model show {NAME}@edge")["version"] == "3", "the alias has moved")
-        narrate(f"Clients asked all three servers meanwhile. {answers['4']} of {answers.total()} requests saw the bad "
+        check(self.ask(self.east, f"model show {NAME}@edge")["version"] == "2", "the alias has moved")
+        narrate(f"Clients asked all three servers meanwhile. {answers['3']} of {answers.total()} requests saw the bad "
                 "version. The first server's check refused it before that server loaded it for its clients.")
         show(f"holdfast model rollout abort {NAME} edge")
 
