@@ -15,7 +15,7 @@ DATA = "/-/console/"
 MARKUP = '<img src=x onerror="document.title=1">'
 ROUTES = ["token", "overview", "hour", "events", "repositories", "backups?name=main", "models",
           *(f"{part}?model=secret" for part in ("versions", "aliases", "followers", "files", "copies", "rollouts",
-                                                "history", "version", "card", "tensors", "comparison"))]
+                                                "history", "moves", "version", "card", "tensors", "comparison"))]
 
 
 def sign_in(tab, token):

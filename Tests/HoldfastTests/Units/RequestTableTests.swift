@@ -183,6 +183,10 @@ import Testing
                 ModelRequests.publishIf,
                 #"{"bytes":9,"chunks":3,"files":1,"ifLatest":"1","name":"m","root":"\#(zero)","upload":"\#(UploadID(1, 2).hex)"}"#,
                 model),
+            try same(
+                ModelRequests.publishTo,
+                #"{"bytes":9,"chunks":3,"files":1,"name":"m","placement":{"origin":{"author":"ci","isBroughtIn":false,"kind":2,"movedLatest":false,"parent":"1"},"ref":"dev"},"root":"\#(zero)","upload":"\#(UploadID(1, 2).hex)"}"#,
+                model),
             try same(ActingRequests.permit, #"{"bytes":1,"chunk":"\#(zero)","model":"m@1"}"#, "{}"),
             try same(ActingRequests.secrets, #"{"secrets":["\#(zero)"]}"#, #"{"secrets":[]}"#),
             try same(
@@ -223,6 +227,7 @@ import Testing
             #"{"evicted":[2],"hasBucketKey":true,"hasTriedBucket":true,"lacking":[1],"lookedMilliseconds":5,"readsBucket":false,"serves":true,"through":3}"#
         return [
             try same(CopiesRequests.node, "{}", report), try same(CopiesRequests.site, "{}", report),
+            try same(CopiesRequests.fetch, #"{"id":"\#(ChunkID.zero.hex)"}"#, "{}"),
             try same(CopiesRequests.leaving, #"{"index":3,"members":[1,2],"node":1}"#, #"{"mayDropCache":true}"#),
             try same(
                 CopiesRequests.version, #"{"name":"m","revision":3,"version":"1"}"#,
