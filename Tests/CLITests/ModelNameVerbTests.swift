@@ -26,8 +26,10 @@ import Testing
         #expect(try await model("list", "nope").status == 3)
         #expect(
             try await model("log", "m").lines.map { String($0.dropFirst(22)) } == [
-                "alias prod rolled back from 2 to 1", "alias prod moved from 1 to 2", "alias prod set to 1",
-                "version 2 published: 2 B, 2 B new", "version 1 published: 1 B, 1 B new", "  first try",
+                "alias prod rolled back from 2 to 1, by owner", "alias prod moved from 1 to 2, by owner",
+                "alias prod set to 1, by owner", "latest moved from 1 to 2, by owner",
+                "version 2 published: 2 B, 2 B new, by owner", "latest set to 1, by owner",
+                "version 1 published: 1 B, 1 B new, by owner", "  first try",
             ])
         let watched = try await model("watch", "m@prod", "--from", "1", "--count", "3", "--json").documents
         #expect(watched.map { $0.text("version") } == ["1", "2", "1"])

@@ -237,7 +237,8 @@ extension EndToEndTests {
             let published = try #require(try resumed.documents.last)
             #expect(published.text("upload") == upload)
             #expect(try #require(published.number("newBytes")) < 14_000_000, "what was sent is not sent again")
-            let logged = try await cluster.run("model", "log", "halves", "--json").document.list("events")?.first
+            let events = try await cluster.run("model", "log", "halves", "--json").document.list("events")
+            let logged = events?.first { $0.text("event") == "published" }
             #expect(try #require(logged?.number("newBytes")) >= 20_000_000, "the log counts both attempts")
             let target = scratch.path + "/t"
             #expect(try await cluster.run("model", "pull", "halves", target, at: [3]).status == 0)

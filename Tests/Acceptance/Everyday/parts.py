@@ -87,7 +87,8 @@ def test_a_commit_of_unchanged_files_makes_a_version_for_its_folder(world):
     for folder, says in (("step-1", "nothing changed"), ("step-2", "published team/run@3")):
         site("model", "push", "team/run", write_files(site.path("m"), files), "--label", f"folder={folder}", says=says)
     # The folder moves on to a version that does not become the latest one.
-    site("model", "push", "team/run@0", write_files(site.path("m"), {"w": b"other"}), "--label", "folder=step-2")
+    site("model", "push", "team/run@0", write_files(site.path("m"), {"w": b"other"}), "--label", "folder=step-2",
+         "--no-latest")
     site("model", "push", "team/run", write_files(site.path("m"), files), "--label", "folder=step-2",
          says="published team/run@4")
 
@@ -100,7 +101,7 @@ def test_a_push_of_an_existing_version_warns_if_its_folder_means_another(world):
         pushed = site("model", "push", f"run@{version}", files, "--label", f"folder={folder}", "--json")
         return [each["kind"] for each in json.loads(pushed.output.splitlines()[-1])["warnings"]]
     same([warnings(*each) for each in ("1a", "1a", "1b", "2a", "1a")],
-         [[], [], ["not-in-folder"], [], ["not-in-folder"]], "the warnings are")
+         [[], [], ["not-in-folder"], [], ["not-latest", "not-in-folder"]], "the warnings are")
     site("model", "copy", "run@1", "run@1", "--label", "folder=a", says="not the newest version of the folder 'a'")
 
 

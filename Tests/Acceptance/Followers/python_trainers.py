@@ -176,6 +176,8 @@ def arguments():
                             "Thumbs.db", "lost+found/a", "b:Zone.Identifier", "state/holdfast/logins.json"], b"1")
     store.pull(store.push("m", {"w": [1]}, files=hidden), "hidden")
     assert {name: pathlib.Path("hidden", name).read_bytes() for name in hidden} == hidden and len(logged) == 1
+    before = store.resolve("m").version
+    assert store.push("m", {"w": [2]}, latest=False).version != before == store.resolve("m").version
 
     one = {"w": [1]}
     for kind, says, source, options in [
