@@ -77,7 +77,7 @@ extension HubUploads {
                 hasCopied = true
                 if version.retired { try await store.retire(reference) }
             }
-            // `latest` comes first. If somebody has committed to the new name, no alias `main` then hides that commit.
+            // `latest` comes first, so that the move stops if somebody has committed to the new name.
             if let latest = versions.first(where: \.isLatest) {
                 try await set("latest", to: latest.version, of: target)
             }

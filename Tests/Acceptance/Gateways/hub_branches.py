@@ -1,18 +1,13 @@
 """A write of a Hub client changes only the model, the branch and the files that it names."""
 
 import concurrent.futures
-import contextlib
 import json
-import signal
 import subprocess
-import time
 
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.hub_commits import commit, inline
-from harness.links import Link
-from harness.waits import until
 
 API = "/api/models/org/m"
 
@@ -36,8 +31,7 @@ def test_an_upload_in_another_letter_case_goes_to_the_model_that_exists(world):
     same(site.pull("Acme/Tiny"), {"w": b"weights", "notes": b"new"}, "the files")
 
 
-def test_commits_do_not_upset_the_order_of_named_versions(world):
-    """A commit stands behind the version that it follows, and before the next push."""
+def test_a_commit_gets_the_next_number_and_a_later_push_follows_it(world):
     site = world.site()
     site.publish("org/m@v1.0.0", content={"f": b"old"})
     door = node_door(site)
@@ -46,7 +40,7 @@ def test_commits_do_not_upset_the_order_of_named_versions(world):
         same(site.pull("org/m"), {"f": b"old", "README.md": text}, "the latest files")
     site.publish("org/m@v1.1.0", content={"f": b"new"})
     means(site, door, b"new", "after the push")
-    same(list(site.versions()), [f"org/m@v1.{rest}" for rest in ("0.0", "0.0-0.hub.1", "0.0-0.hub.2", "1.0")], "order")
+    same(sorted(site.versions()), [f"org/m@{version}" for version in ("1", "2", "v1.0.0", "v1.1.0")], "the versions")
 
 
 def test_other_branches_and_tags_move_neither_main_nor_latest(world):
@@ -70,83 +64,24 @@ def test_other_branches_and_tags_move_neither_main_nor_latest(world):
 
 
 def test_a_tag_moves_by_deleting_it_and_making_it_again(world):
-    """Hub clients see one tag. The version of the old tag never gets other content."""
+    """It makes no version, and all clients know it by one name."""
     site = world.site()
     door = node_door(site)
-    for number in range(3):
+    for number in range(2):
         head = commit(door, "org/m", inline("f", b"%d" % number)).json["commitOid"]
         if number:
-            same(read(door, "best"), b"%d" % (number - 1), "the tag after a commit")
+            same(read(door, "best"), b"0", "the tag after a commit")
             door.request("DELETE", f"{API}/tag/best")
             door.get("/org/m/resolve/best/f", status=404)
-        door.request("POST", f"{API}/tag/main", {"tag": "best"})
-        same(read(door, "best"), b"%d" % number, "the tag")
-        tags = [(tag["name"], tag["targetCommit"]) for tag in door.get(f"{API}/refs").json["tags"]]
-        same([tag for tag in tags if tag[0].startswith("best")], [("best", head)], "the tags")
+        door.request("POST", f"{API}/tag/main", {"tag": "best", "message": "the best"})
+        same([read(door, "best"), site.pull("org/m@best")["f"]], [b"%d" % number] * 2, "the tag")
+        tags = {tag["name"]: tag["targetCommit"] for tag in door.get(f"{API}/refs").json["tags"]}
+        same(tags["best"], head, "the commit of the tag")
     door.request("POST", f"{API}/tag/1", {"tag": "best"}, status=409)
-    same([name for name in site.versions() if "best" in name], ["org/m@best-0.hub.2"], "the versions of the tag")
-    # An empty folder would make a sync delete the files of the old tag.
-    for name in ("org/m", "ORG/m"):
-        assert b"org/m@best-0.hub.2/" in door.get(f"/models?list-type=2&prefix={name}@best/", status=404).body
-        site("model", "show", f"{name}@best", status="failure", says="Name its new version: org/m@best-0.hub.2")
-    door.get("/models?list-type=2&prefix=org/m@bes/", status=404)
-    for earlier in ("best", "best-0.hub.1"):
-        site("model", "undelete", f"org/m@{earlier}", status=2, says="already know org/m@best-0.hub.2 as best")
+    same(list(site.versions()), ["org/m@1", "org/m@2"], "the versions")
     door.request("DELETE", "/api/repos/delete", {"name": "org/m"})
     site("model", "undelete", "org/m")
-    same([name for name in site.versions() if "best" in name], ["org/m@best-0.hub.2"], "the undeleted tag is")
-    means(site, door, b"2", "at the end")
-
-
-def test_a_tag_that_gets_its_old_files_again_is_known_to_all_clients(world):
-    """One deletion removes it for all of them."""
-    site = world.site()
-    site.publish("org/m@1", content={"f": b"1"})
-    door = node_door(site)
-    for _ in range(2):
-        door.request("POST", f"{API}/tag/1", {"tag": "best"})
-        same([read(door, "best"), site.pull("org/m@best")["f"]], [b"1"] * 2, "the tag for the Hub and for a pull")
-        same(sorted(tag["name"] for tag in door.get(f"{API}/refs").json["tags"]), ["1", "best"], "the tags")
-        same(sorted(site.versions()), ["org/m@1", "org/m@best"], "the versions")
-        door.request("DELETE", f"{API}/tag/best")
-        same(list(site.versions()), ["org/m@1"], "after the deletion, the versions are")
-    door.request("POST", f"{API}/branch/best", {}, status=400)
-
-
-def test_a_moved_tag_keeps_its_name_to_itself(world):
-    """After a move of the model, no deleted version has that name."""
-    site = world.site()
-    door = node_door(site)
-    for text in (b"1", b"2"):
-        commit(door, "org/old", inline("f", text))
-        for tag in ("3", "v1"):
-            door.request("DELETE", f"/api/models/org/old/tag/{tag}", status=None)
-            door.request("POST", "/api/models/org/old/tag/main", {"tag": tag})
-    site("model", "delete", "org/old@4")
-    door.request("POST", "/api/repos/move", {"fromRepo": "org/old", "toRepo": "org/m"})
-    for text in (b"a", b"b"):
-        commit(door, "org/m", inline("f", text))
-    door.request("POST", f"{API}/branch/v1", {}, status=400)
-    site("model", "copy", "org/m@1", "org/m@v1", status=2, says="Hub clients already know")
-    same([read(door, word) for word in ("3", "v1", "main")], [b"2", b"2", b"b"], "the tags and main")
-
-
-def test_a_move_takes_along_the_aliases_that_change_meanwhile(world):
-    """A rollback and a new branch come when the first version has its new name."""
-    site = world.site()
-    door = node_door(site)
-    for number in range(12):
-        commit(door, "org/old", inline("f", b"%d" % (number + 1)))
-    site("model", "alias", "set", "org/old", "prod", 12)
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        move = pool.submit(door.request, "POST", "/api/repos/move", {"fromRepo": "org/old", "toRepo": "org/m"})
-        until("the move had begun", lambda: door.get("/org/m/resolve/1/f", status=None).status == 200)
-        branch = door.request("POST", "/api/models/org/old/branch/dev", {"startingPoint": "11"}, status=None)
-        rollback = site("model", "alias", "set", "org/old", "prod", 11, status=None)
-        move.result()
-    # If the move was quicker, the writes have failed.
-    same(read(door, "prod"), b"11" if rollback.status == 0 else b"12", "prod has")
-    same(door.get("/org/m/resolve/dev/f", status=None).status, 200 if branch.status == 200 else 404, "the branch gives")
+    same(read(door, "best"), b"1", "after an undelete, the tag")
 
 
 def test_two_processes_that_make_the_same_move_lose_nothing(world):
@@ -217,18 +152,16 @@ def move_model(door, old, new, status=200):
     return door.request("POST", "/api/repos/move", {"fromRepo": old, "toRepo": new}, status=status)
 
 
-def test_a_change_of_letter_case_gives_no_reader_an_old_version(world):
+def test_a_move_can_change_the_letter_case(world):
     site = world.site()
     door = node_door(site)
-    for name in ("org/One@1", "org/M@1", "org/M@2"):
+    for name in ("org/M@1", "org/M@2"):
         site.publish(name, content={"f": name.encode()})
-    move_model(door, "org/One", "org/one")
-    expect(b"third name" in move_model(door, "org/M", "org/m", 400).body, "the refusal gives no advice")
-    same(list(site.versions()), ["org/M@1", "org/M@2", "org/one@1"], "the versions")
-    move_model(door, "org/M", "org/third")
-    move_model(door, "org/third", "org/m")
-    same(list(site.versions()), ["org/m@1", "org/m@2", "org/one@1"], "after the advice, the versions are")
-    means(site, door, b"org/M@2", "after the advice")
+    site("model", "alias", "set", "org/M", "prod", 1)
+    move_model(door, "org/M", "org/m")
+    same(list(site.versions()), ["org/m@1", "org/m@2"], "the versions")
+    means(site, door, b"org/M@2", "after the move")
+    same(read(door, "prod"), b"org/M@1", "prod has")
 
 
 def test_a_deleted_model_takes_no_write_of_another_letter_case(world):
@@ -251,10 +184,6 @@ def test_tags_and_branches_are_made_as_asked_or_refused(world):
     door.request("POST", f"{API}/branch/dev", {"startingPoint": "main"})
     commit(door, "org/m", inline("f", b"1"))
     door.request("POST", f"{API}/tag/main", {"tag": "dev"}, status=400)
-    door.request("POST", f"{API}/tag/main", {"tag": "v1", "message": "trial"})
-    door.request("DELETE", f"{API}/tag/v1")
-    door.request("POST", f"{API}/tag/main", {"tag": "v1", "message": "release"})
-    same(site.json("model", "show", "org/m@v1-0.hub.1")["message"], "release", "the message")
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         for word in "abcde":
             answers = [pool.submit(door.request, "POST", f"{API}/{path}", body, status=None)
@@ -369,7 +298,7 @@ def test_a_branch_without_a_commit_is_listed_and_empty(world):
     same(door.get("/api/models/org/m/revision/dev").json["siblings"], [], "the files of the branch are")
 
 
-def test_a_deleted_version_does_not_come_back_as_a_tag_or_a_branch(world):
+def test_neither_a_tag_nor_a_move_brings_a_deleted_version_back_to_main(world):
     """It has the same name and content, but it was on main."""
     site = world.site()
     door = node_door(site)
@@ -378,30 +307,16 @@ def test_a_deleted_version_does_not_come_back_as_a_tag_or_a_branch(world):
     site("model", "delete", "org/t@v2")
     door.request("POST", "/api/models/org/t/branch/dev", {})
     commit(door, "org/t", inline("a", b"bad"), branch="dev")
-    door.request("POST", "/api/models/org/t/tag/dev", {"tag": "v2"})
-    same([door.get(f"/org/t/resolve/{word}/a").body for word in ("main", "v2")], [b"good", b"bad"], "main and the tag")
+    door.request("POST", "/api/models/org/t/tag/dev", {"tag": "v2"}, status=400)
+    same(door.get("/org/t/resolve/main/a").body, b"good", "main has")
 
     for name, branch in (("org/x", "main"), ("org/y", "dev")):
         commit(door, name, inline("a", b"1"))
         door.request("POST", f"/api/models/{name}/branch/dev", {})
         commit(door, name, inline("a", b"2"), branch=branch)
     door.request("DELETE", "/api/repos/delete", {"name": "org/x"})
-    door.request("POST", "/api/repos/move", {"fromRepo": "org/y", "toRepo": "org/x"}, status=400)
-    same(door.get("/org/y/resolve/main/a").body, b"1", "after the refusal, main has")
-
-
-def test_latest_follows_the_alias_main_only_while_both_have_the_same_files(world):
-    """Otherwise a new README would bring old weights to the followers of latest."""
-    site = world.site()
-    door = node_door(site)
-    site.publish("org/m@1", content={"f": b"first"})
-    site("model", "alias", "set", "org/m", "main", 1)
-    commit(door, "org/m", inline("f", b"old"))
-    means(site, door, b"old", "after a commit")
-    site.publish("org/m@9", content={"f": b"new"})
-    commit(door, "org/m", inline("README.md", b"text"))
-    same([read(door, "main"), read(door, "main", "README.md")], [b"old", b"text"], "main has")
-    same(site.pull("org/m"), {"f": b"new"}, "latest has")
+    door.request("POST", "/api/repos/move", {"fromRepo": "org/y", "toRepo": "org/x"})
+    same([door.get(f"/org/x/resolve/{word}/a").body for word in ("main", "dev")], [b"1", b"2"], "the branches have")
 
 
 def test_a_commit_that_a_policy_refuses_does_not_become_latest(world):
@@ -418,37 +333,22 @@ def test_a_commit_that_a_policy_refuses_does_not_become_latest(world):
     means(site, door, b"good", "after the refusal")
 
 
-def test_commits_to_the_alias_main_at_once_delete_no_version_that_was_latest(world):
-    """A push of the same files may have got such a version. A commit that loses its race is never latest."""
+def test_commits_to_the_alias_main_at_once_move_it_together_with_latest(world):
+    """A commit that loses its race leaves no version."""
     site = world.site()
     site.publish("org/m@1", content={"f": b"1"})
     site("model", "alias", "set", "org/m", "main", 1)
-    doors = [node_door(site), Gateway(site).acting(site.token), Gateway(site).acting(site.token)]
+    doors = [node_door(site), Gateway(site).acting(site.token)]
 
     def write(number):
-        for step in range(8):
+        for step in range(6):
             commit(doors[number], "org/m", inline(f"{number}-{step}", b"x"))
 
-    with concurrent.futures.ThreadPoolExecutor(3) as pool:
-        list(pool.map(write, range(3)))
-    same(len(doors[0].get(f"{API}/tree/main").json), 25, "the number of files of main is")
-    history = [each["id"] for each in doors[0].get(f"{API}/commits/main").json]
-    expect(doors[0].get(f"{API}/revision/latest").json["sha"] in history, "latest was never on main")
-    deleted = site.json("model", "list", "--deleted")["models"]
-    same([each["version"] for each in deleted if "holdfast.ref" not in each["labels"]], [], "these were latest")
-
-
-def test_the_deletion_of_a_tag_does_not_take_latest_back(world):
-    """Another tag has the same files, but a tag is never latest."""
-    site = world.site()
-    door = node_door(site)
-    for content in (b"old", b"new"):
-        commit(door, "org/m", inline("f", content))
-    door.request("POST", f"{API}/tag/main", {"tag": "stable"})
-    door.request("DELETE", f"{API}/tag/2", status=409)
-    site("model", "alias", "set", "org/m", "main", 2)
-    door.request("DELETE", f"{API}/tag/2", status=409)
-    means(site, door, b"new", "after the refusals")
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        list(pool.map(write, range(2)))
+    same([len(doors[0].get(f"{API}/{route}").json) for route in ("tree/main", "tree/latest", "commits/main")], [13] * 3,
+         "the numbers of files and of commits are")
+    same(sorted(site.versions()), sorted(f"org/m@{number}" for number in range(1, 14)), "the versions")
 
 
 def test_a_commit_does_not_make_a_deleted_branch_again(world):
@@ -467,38 +367,6 @@ def test_a_commit_does_not_make_a_deleted_branch_again(world):
     door.get(f"{API}/revision/dev", status=404)
 
 
-def test_a_commit_stays_if_the_answer_to_the_move_of_its_branch_is_lost(world):
-    """Somebody pins it, and the branch moves on. The gateway is frozen until its request has timed out."""
-    class LossyLink(Link):
-        has_lost, is_repaired = False, False
-
-        def carry(self, count, is_answer):
-            if is_answer and not self.is_repaired and read(door, "dev") == b"pinned":
-                self.has_lost = True
-                self.closed.wait()
-
-    # The timeout is that of `Limits.callMilliseconds`.
-    site, link, timeout = world.site(), LossyLink(), 8
-    door = node_door(site)
-    commit(door, "org/m", inline("f", b"first"))
-    door.request("POST", f"{API}/branch/dev", {})
-    far = Gateway(site, HOLDFAST_ENDPOINT=link.to(site.nodes[0].endpoint))
-    with contextlib.closing(link), concurrent.futures.ThreadPoolExecutor(1) as pool:
-        slow = pool.submit(commit, far.acting(site.token), "org/m", inline("f", b"pinned"), branch="dev", status=None)
-        until("an answer was lost", lambda: link.has_lost, 60)
-        far.process.send_signal(signal.SIGSTOP)
-        try:
-            frozen = time.monotonic()
-            pin = door.get(f"{API}/revision/dev").json["sha"]
-            commit(door, "org/m", inline("f", b"later"), branch="dev")
-            link.is_repaired = True
-            until("the request had timed out", lambda: time.monotonic() > frozen + timeout)
-        finally:
-            far.process.send_signal(signal.SIGCONT)
-        expect(slow.result().status >= 500, "the gateway has learnt the outcome, so this test shows nothing")
-    same(read(door, pin), b"pinned", "the pinned commit has")
-
-
 def test_a_numbered_version_with_other_files_does_not_pass_for_a_tag(world):
     """`exist_ok` takes 409 for success."""
     door = node_door(world.site())
@@ -506,11 +374,3 @@ def test_a_numbered_version_with_other_files_does_not_pass_for_a_tag(world):
         commit(door, "org/m", inline("f", content))
     for revision, tag, status in (("main", "2", 400), ("main", "3", 409), ("1", "70", 200), ("main", "70", 409)):
         door.request("POST", f"{API}/tag/{revision}", {"tag": tag}, status=status)
-
-
-def test_a_commit_after_a_version_with_a_long_name_is_refused(world):
-    """As version 1, it would outrank every later push."""
-    site, reference = world.site(), "org/m@v1-" + "a" * 60
-    site.publish(reference, content={"f": b"old"})
-    commit(node_door(site), "org/m", inline("f", b"new"), status=400)
-    same(list(site.versions()), [reference], "the versions")

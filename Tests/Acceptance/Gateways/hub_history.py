@@ -3,6 +3,7 @@
 from harness.checks import same
 from harness.doors import node_door
 from harness.hub_commits import commit, inline
+from harness.small_models import folder
 
 API = "/api/models/org/m"
 
@@ -23,7 +24,7 @@ def test_neither_a_retired_version_nor_a_backport_becomes_the_parent_of_a_commit
     good = put(door, "w", b"good")
     put(door, "w", b"evil")
     site("model", "retire", "org/m@2")
-    site.publish("org/m@v0.9", content={"w": b"backport"})
+    site("model", "push", "org/m@v0.9", folder(world, {"w": b"backport"}), "--no-latest")
     card = put(door, "README.md", b"card")
     same([history(door), last_commit(door, "w")], [[card, good], good], "the history and the last commit are")
 

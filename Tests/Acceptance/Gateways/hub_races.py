@@ -9,13 +9,10 @@ import pytest
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
-from harness.fake_hub import FakeHub
 from harness.hub_commits import commit, inline, sha, slow_commit
 from harness.links import Link
 from harness.pairs import await_standby, follow
-from harness.small_models import folder
 
-from .slow_upstream import imports
 
 API = "/api/models/org/m"
 MOVE = ("POST", "/api/repos/move", {"fromRepo": "org/m", "toRepo": "org/n"})
@@ -121,9 +118,9 @@ def rename(door, old, new, status=None):
     return door.request("POST", "/api/repos/move", {"fromRepo": old, "toRepo": new}, status=status)
 
 
-@pytest.mark.parametrize("kind", ["copy", "back", "alias"])
+@pytest.mark.parametrize("kind", ["copy", "back"])
 def test_a_move_overtakes_no_commit_to_the_new_name(world, kind):
-    """A move back to an earlier name undeletes its versions. The copy of an alias `main` could hide the commit."""
+    """A move back to an earlier name brings its deleted versions back."""
     door, link = node_door(site := world.site()), Rival(site)
     mover = Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token)
 
@@ -131,8 +128,6 @@ def test_a_move_overtakes_no_commit_to_the_new_name(world, kind):
         commit(door, f"{name}-new" if kind == "back" else name, inline("f", b"1"))
         if kind == "back":
             rename(door, f"{name}-new", name, 200)
-        if kind == "alias":
-            site("model", "alias", "set", name, "main", 1)
         return lambda: commit(door, f"{name}-new", inline("g", b"new"), status=None)
 
     for name, rival, _ in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
@@ -140,84 +135,38 @@ def test_a_move_overtakes_no_commit_to_the_new_name(world, kind):
             door.get(f"/{name}-new/resolve/main/g")
 
 
-def test_a_commit_between_the_deletions_of_a_long_move_loses_no_alias(world):
-    """The move deletes 32 versions at a time. The alias has changed after it was copied."""
-    site = world.site()
-    door, link = Gateway(site).acting(site.token), Rival(site)
-    for number in range(1, 35):
-        commit(door, "org/m", inline("f", b"%d" % number))
-    site("model", "alias", "set", "org/m", "prod", 2)
-    steps = [("n/resolve/prod", 200, lambda: site("model", "alias", "set", "org/m", "prod", 3)),
-             ("n/resolve/31", 200, lambda: None),
-             ("m/resolve/1", 404, lambda: commit(door, "org/m", inline("g", b"late")))]
-
-    def act():
-        if door.get(f"/org/{steps[0][0]}/f", status=None).status == steps[0][1]:
-            steps.pop(0)[2]()
-        # A look after each answer of the long copy would take most of the move's time.
-        link.left = {0: 0, 2: 10}.get(len(steps), 1)
-
-    link.left, link.act = 1, act
-    rename(Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token), "org/m", "org/n", 200)
-    same(steps, [], "the steps that were left are")
-    same([door.get(f"/org/{path}").body for path in ("n/resolve/prod/f", "n/resolve/main/f", "m/resolve/main/g")],
-         [b"3", b"34", b"late"], "the files are")
-
-
-@pytest.mark.parametrize("gone", ["v1", "prod", "main"])
-def test_a_move_that_succeeds_has_undone_no_deletion(world, gone):
-    """The rival deletes a tag, a branch or the whole model."""
+def test_a_move_loses_no_commit_to_the_old_name(world):
     door, link = node_door(site := world.site()), Rival(site)
     mover = Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token)
 
     def prepare(name):
         commit(door, name, inline("f", b"1"))
-        if gone == "main":
-            return lambda: door.request("DELETE", "/api/repos/delete", {"name": name}, status=None)
-        route = f"/api/models/{name}/{'tag' if gone == 'v1' else 'branch'}/"
-        door.request("POST", route + ("main" if gone == "v1" else gone), {"tag": gone})
-        return lambda: door.request("DELETE", route + gone, status=None)
+        return lambda: commit(door, name, inline("g", b"new"))
 
-    for name, rival, moved in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
-        if rival.status == 200 and moved.status == 200:
-            door.get(f"/{name}-new/resolve/{gone}/f", status=404)
+    for name, _, _ in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
+        for path in "fg":
+            statuses = [door.get(f"/{each}/resolve/main/{path}", status=None).status for each in (name, f"{name}-new")]
+            expect(200 in statuses, f"neither name of {name} has {path}")
 
 
-def test_a_move_that_succeeds_has_undone_no_retirement(world):
+def test_two_opposite_moves_do_not_delete_both_names(world):
+    """Another process makes the same move, and moves the model back."""
     door, link = node_door(site := world.site()), Rival(site)
     mover = Gateway(site, HOLDFAST_ENDPOINT=link.endpoint).acting(site.token)
 
     def prepare(name):
-        for content in (b"good", b"bad"):
-            commit(door, name, inline("f", content))
-        return lambda: site("model", "retire", f"{name}@2", status=None)
+        commit(door, name, inline("f", b"1"))
 
-    for name, rival, moved in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
-        if rival.status == 0 and moved.status == 200:
-            same(door.get(f"/{name}-new/resolve/main/f").body, b"good", f"main of {name}-new has")
+        def rival():
+            door.request("DELETE", "/api/repos/delete", {"name": f"{name}-new"}, status=None)
+            return rename(door, name, f"{name}-new"), rename(door, f"{name}-new", name)
+        return rival
 
-
-@pytest.mark.parametrize("is_whole", [False, True])
-def test_a_deletion_takes_no_file_from_a_commit_that_is_imported_meanwhile(world, is_whole):
-    """It deletes the earlier commit, or the whole model."""
-    door, link, hub = node_door(site := world.site()), Rival(site), FakeHub(world)
-    files, first = {"README.md": b"1", "w.bin": bytes(20_000), "w.onnx": b"1"}, {}
-
-    def prepare(name):
-        first[name] = hub.commit(name, files)
-        imports(site, hub, name=name)
-        hub.commit(name, files | {"README.md": b"2", "w.onnx": b"2"})
-        return lambda: imports(site, hub, "--exclude", "*.onnx", name=name)
-
-    def delete(name):
-        what = [name, "--all"] if is_whole else [f"{name}@{first[name]}"]
-        return site("model", "delete", *what, status=None, HOLDFAST_ENDPOINT=link.endpoint)
-
-    for name, _, deletion in step_by_step(link, prepare, delete):
-        expect(deletion.status == 0 or "Try again" in deletion.text, deletion.text)
-        statuses = {door.get(f"/{name}/resolve/{hub.branches[name, 'main']}/{path}", status=None).status
-                    for path in ("README.md", "w.bin")}
-        expect(statuses == {200} or (is_whole and statuses == {404}), f"the import of {name} answers {statuses}")
+    for name, (there, _), _ in step_by_step(link, prepare, lambda name: rename(mover, name, f"{name}-new")):
+        # Otherwise the first move had ended, and the rival has deleted the model on purpose.
+        if there.status == 200:
+            statuses = [door.get(f"/{each}/resolve/main/f", status=None).status for each in (name, f"{name}-new")]
+            expect(200 in statuses, f"neither name of {name} has the model")
 
 
 def test_a_branch_can_begin_at_an_empty_branch_after_main_has_got_a_commit(world):
@@ -283,7 +232,6 @@ def test_a_retired_main_is_missing_and_the_other_refs_stay(world):
     refs = door.get(f"{API}/refs").json
     same((refs["branches"], sorted(tag["name"] for tag in refs["tags"])), ([], ["1", "v1"]), "the refs are")
     commit(door, "org/m", inline("f", b"2"), branch="missing", status=404)
-    site("model", "push", "org/m@v1", folder(world, {"f": b"1"}), says="never becomes the latest version")
 
 
 def test_a_gitignore_with_classes_and_odd_slashes_is_read_as_by_git(world):

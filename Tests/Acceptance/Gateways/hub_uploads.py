@@ -9,6 +9,7 @@ from pathlib import Path
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
+from harness.folders import files_in
 from harness.hub_commits import address, by_hash, commit, inline, sha
 from harness.small_models import folder, numbers, safetensors
 from harness.waits import eventually
@@ -62,8 +63,8 @@ def test_real_clients_upload_what_the_command_line_pushes(world):
             clients, script, name, source, HF_HUB_DISABLE_XET=without_xet,
             says=".gitignore README.md back copy.bin model.safetensors new.bin noise.bin")
         versions = site.versions()
-        same([versions[f"{name}@{version}"]["root"] for version in ("1", "v1")], [versions["pushed@1"]["root"]] * 2,
-             f"the roots from {clients}")
+        same([versions[f"{name}@1"]["root"], site.json("model", "show", f"{name}@v1")["root"]],
+             [versions["pushed@1"]["root"]] * 2, f"the roots from {clients}")
         same(versions[f"{name}@4"]["aliases"], ["dev"], "the aliases of the commit to dev")
     for process in (gateway.process, site.nodes[0].process):
         eventually("the spool was empty", lambda process=process: spooled(process) == 0)
@@ -75,6 +76,23 @@ def test_real_clients_upload_what_the_command_line_pushes(world):
         gateway.acting(site.token).run("hub2/hf", "upload", "new/m", source, "--revision", "dev")
     same([(name, row["aliases"]) for name, row in site.versions().items() if name.startswith("new/")],
          [("new/m@1", ["dev"])], "the versions after two uploads")
+
+
+def test_a_follower_gets_no_part_of_an_upload_that_the_client_splits(world):
+    site, names = world.site(), [f"{number}.txt" for number in range(400)]
+    old, new = ({path: f"{age} {path}".encode() for path in names} for age in ("old", "new"))
+    site.publish("org/big@1", content=old)
+
+    def followed():
+        site("model", "follow", "org/big", directory := world.path("followed"), "--once")
+        return files_in(directory / "current")
+
+    node_door(site).run("hub2/hf", "upload", "org/big", folder(world, new), ".")
+    *earlier, last = site.versions()
+    expect(len(earlier) > 1, "the client has made only one commit, so this test shows nothing")
+    expect(site.pull("org/big") == new and followed() == old, "the follower has taken a commit of the upload")
+    site("model", "alias", "set", "org/big", "latest", last.split("@")[1])
+    expect(followed() == new, "the follower lacks the upload")
 
 
 def test_commits_at_once_keep_each_others_files(world):
@@ -102,7 +120,7 @@ def test_commits_at_once_keep_each_others_files(world):
     same(site.json("model", "uploads", "list")["uploads"], [], "the open uploads")
 
 
-def test_branches_tags_and_repositories_are_aliases_versions_and_models(world):
+def test_branches_tags_and_repositories_are_refs_and_models(world):
     """Also: a repeated commit makes no version, and a push by the command line shows on `main`."""
     site = world.site()
     door, api = node_door(site), "/api/models/org/m"
@@ -140,7 +158,7 @@ def test_branches_tags_and_repositories_are_aliases_versions_and_models(world):
     def model(name):
         return {key.split("@")[1]: (row["root"], row["aliases"]) for key, row in site.versions().items()
                 if row["name"] == name}
-    before = model("org/m")
+    before, refs = model("org/m"), door.get(f"{api}/refs").json
     site.publish("org/taken@1")
     door.request("POST", "/api/repos/move", {"fromRepo": "org/m", "toRepo": "org/taken"}, status=409)
     for old, new in [("org/m", "org/n"), ("org/n", "org/m")]:
@@ -149,6 +167,7 @@ def test_branches_tags_and_repositories_are_aliases_versions_and_models(world):
                      for _ in range(2)]
         same(sorted(move.result().status for move in moves), [200, 404], "two equal moves have got")
         same((model(old), model(new)), ({}, before), "the models after a move")
+        same(door.get(f"/api/models/{new}/refs").json, refs, "the refs after a move")
     door.request("DELETE", "/api/repos/delete", made)
     again = door.request("DELETE", "/api/repos/delete", made, status=404)
     same(again.headers["X-Error-Code"], "RepoNotFound", "the code")

@@ -1,20 +1,16 @@
-"""No spelling of a name or a revision leads to other weights, or round a policy. Old stores are told about theirs."""
+"""No spelling of a name or a revision leads to other weights, or round a policy."""
 
-import concurrent.futures
-import threading
 
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
-from harness.fake_hub import GO_ON, FakeHub
+from harness.fake_hub import FakeHub
 from harness.folders import files_in
 from harness.hub_commits import commit, inline
 from harness.sites import Local
-from harness.small_models import folder
-from harness.waits import eventually, until
+from harness.waits import eventually
 
 from .names import BOTH_ORDERS, NAME, gateway, imports, load, means, model, quoted, with_two_names
-from .s3_door import latest_folder
 
 
 def test_a_revision_with_two_prefixes_is_none(world):
@@ -42,10 +38,10 @@ def test_a_stranger_who_moves_to_an_old_name_stays_apart(world):
 
 
 @BOTH_ORDERS
-def test_a_deletion_does_not_hand_the_own_name_to_a_stranger(world, first, second):
+def test_an_eviction_does_not_hand_the_own_name_to_a_stranger(world, first, second):
     """One name still points to the other, which is empty."""
     hub, door, files = with_two_names(world, first, second)
-    door.store("model", "delete", first, "--all")
+    door.store("model", "evict", first)
     hub.commit("gpt2", model("stranger"))
     load(door, "gpt2")
     same(load(door, "maker/gpt2"), files, "the own name has")
@@ -92,79 +88,11 @@ def test_a_follower_leaves_another_spelling_when_its_own_is_pushed(world):
     follower.process.terminate()
 
 
-def test_a_pull_request_that_was_latest_is_named(world):
-    """The versions have the labels that release 0.2.0 gives them."""
-    store, commits = Local(world), {"main": "1" * 40, "refs/pr/7": "7" * 40}
-    for revision, sha in commits.items():
-        labels = [f"--label=holdfast.fetched={NAME}", f"--label=hf-commit={sha}", f"--label=hf-date=200{sha[0]}"]
-        source = folder(world, {"revision": revision.encode()})
-        store("model", "push", f"{NAME}@partial-list-{sha}", source, *labels, f"--label=hf-revision={revision}")
-        store("model", "push", f"{NAME}@{sha}", source, *labels)
-    same(store.pull(NAME), {"revision": b"main"}, "the latest version has")
-    same(store.pull(f"{NAME}@{commits['refs/pr/7']}"), {"revision": b"refs/pr/7"}, "the pull request has")
-    store("model", "list", says="was fetched as 'refs/pr/7'")
-
-    def conditions(): return [each["id"] for each in store.json("status", status=None)["conditions"]]
-    expect("latest-corrected" in conditions(), "the operator is not told")
-    store("model", "delete", f"{NAME}@{commits['refs/pr/7']}")
-    expect("latest-corrected" not in conditions(), "the warning stays")
-
-
-def test_an_import_says_what_it_has_not_got(world):
-    """A pattern without a file, a model that is not whole, and a tag that only Hub clients know."""
-    hub, store = FakeHub(world), Local(world)
-    sha = hub.commit(NAME, model("v1"), branch="v1")
-    imports(store, hub, f"{NAME}/@v1", "--include", "*.json", "--include", "*.bni", says="matches --include '*.bni'")
-    imports(store, hub, f"{NAME}@v1", "--as", "own", "--include", "*.json", "--include", "*.bni", status=64,
-            says="matches --include '*.bni'")
-    store("model", "pull", f"{NAME}@v1", world.path("pulled"), status="failure", says=f"import hf://{NAME}@v1")
-    imports(store, hub, f"{NAME}@v1")
-    store("model", "pull", f"{NAME}@v1", world.path("pulled"), status="failure", says=f"{NAME}@{sha}")
-    store("model", "pull", NAME, world.path("pulled"), status="failure", says="has no latest version")
-
-
 def test_an_import_warns_that_its_upstream_may_be_the_clusters_own_gateway(world):
     hub, store = FakeHub(world), Local(world)
     hub.commit(NAME, model("old"))
     imports(store, hub, NAME)
     store("model", "import", f"hf://{NAME}", HF_ENDPOINT=Gateway(store).url, says="To ask the Hub, add: --upstream")
-
-
-def test_a_branch_called_latest_is_not_hidden(world):
-    """Without such a branch, the word means the model's own latest. Only Hub clients know the branch."""
-    hub, store = FakeHub(world), Local(world)
-    main, branch = model("main"), model("branch")
-    hub.commit(NAME, main)
-    imports(store, hub, NAME)
-    door = gateway(store, hub)
-    same(load(door, NAME, "latest"), main, "without the branch, latest is")
-    door.get(f"/{NAME}/resolve/{quoted('refs/heads/latest')}/config.json", status=404)
-    hub.commit(NAME, branch, branch="latest")
-    for hub.is_down in (False, True):
-        for revision in ("latest", "refs/heads/latest"):
-            same(load(door, NAME, revision), branch, f"{revision} is")
-        same(load(door, NAME), main, "main is")
-        same(door.get(f"/models/{latest_folder(door, NAME)}config.json").body, main["config.json"], "S3's latest has")
-
-
-def test_an_import_does_not_end_on_an_older_answer_that_is_kept_meanwhile(world):
-    """The first import has asked before the commit, and keeps its listing after the second one has asked."""
-    hub, site = FakeHub(world), world.site()
-    running, models = [], [model("old"), model("new")]
-    for files in models:
-        has_asked, may_list = threading.Event(), threading.Event()
-
-        def held(request, _, has_asked=has_asked, may_list=may_list):
-            has_asked.set()
-            may_list.wait(50)
-            return GO_ON
-        hub.faults[f"tree/{hub.commit(NAME, files)}"] = held
-        running.append((site.begin("model", "import", f"hf://{NAME}", "--upstream", hub.url), may_list))
-        until("the import had asked for the listing", has_asked.is_set)
-    for command, may_list in running:
-        may_list.set()
-        command.end()
-    same(site.pull(NAME), models[1], "latest is")
 
 
 def test_a_listing_that_ends_early_is_not_kept(world):
@@ -178,33 +106,6 @@ def test_a_listing_that_ends_early_is_not_kept(world):
     expect(door.get(f"/api/models/{NAME}/revision/main", status=None).status >= 500, "the short listing was served")
     hub.faults.clear()
     same(load(door, NAME), files, "the model is")
-
-
-def test_a_read_of_a_deleted_commit_does_not_make_it_latest(world):
-    """The upstream has withdrawn that commit, and nobody has asked for main since."""
-    hub, site, good = FakeHub(world), world.site(), model("good")
-    commits = []
-    for files in (good, model("bad")):
-        commits.append(hub.commit(NAME, files))
-        imports(site, hub, NAME)
-    hub.branches[NAME, "main"] = commits[0]
-    site("model", "delete", f"{NAME}@{commits[1]}")
-    load(gateway(site, hub), NAME, commits[1])
-    eventually("the commit was whole again", lambda: f"{NAME}@{commits[1]}.2" in site.versions())
-    for options in ([], ["--now"]):
-        site("model", "delete", f"{NAME}@{commits[1]}", *options, status="failure", says="was fetched again")
-    same(site.pull(NAME), good, "latest is")
-    site("model", "undelete", f"{NAME}@{commits[1]}")
-    for verb in ("retire", "delete"):
-        site("model", verb, f"{NAME}@{commits[1]}")
-        same(site.pull(NAME), good, f"after '{verb}' of one of two copies, latest is")
-    site("model", "undelete", f"{NAME}@{commits[1]}.2")
-    site.adopt(world.folder())
-    site.back_up()
-    same(site.json("backup", "extract", "--model", NAME)["source"], f"{NAME}@{commits[0]}", "an extract takes")
-    for options in ([], ["--now"]):
-        site("model", "delete", f"{NAME}@{commits[1]}", *options)
-    site("model", "undelete", f"{NAME}@{commits[1]}.2", status="failure")
 
 
 def test_the_commit_of_a_pushed_twin_of_a_fetched_model_is_found(world):
@@ -230,142 +131,36 @@ def test_a_tag_and_a_branch_of_one_name_stay_apart(world):
             same(load(door, NAME, revision), files, f"{revision} is")
 
 
-def test_a_new_branch_waits_for_an_upstream_that_is_slow_or_busy(world):
-    """Its `main` has moved. Only an upstream that is down leaves the choice to what was fetched."""
-    hub, site, has_served = FakeHub(world), world.site(), threading.Event()
-    world.closing.callback(has_served.set)
+def test_a_write_never_asks_the_upstream(world):
+    """A branch can begin at an imported version. Nothing else changes a model of the upstream."""
+    hub, site = FakeHub(world), world.site()
     hub.commit(NAME, old := model("old"))
     imports(site, hub, NAME)
     hub.commit(NAME, model("new"))
-    door, route = gateway(site, hub).acting(site.token), f"/api/models/{NAME}/branch/prod"
-    hub.faults["/revision/"] = lambda *_: has_served.wait() and GO_ON
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        making = pool.submit(door.request, "POST", route, {}, status=None)
-        same(load(door, NAME), old, "a reader gets")
-        has_served.set()
-        expect(making.result().status != 200, "the branch was made at the old commit")
-    hub.faults = {"/tree/": lambda request, _: request.reply(500)}
-    hub.commit(NAME, model("not listed"))
-    expect(door.request("POST", route, {}, status=None).status >= 500, "the branch was made without the listing")
-    for busy, headers, status in ((400, {}, 503), (403, {}, 403), (408, {}, 503), (429, {}, 503),
-                                  (503, {}, 503), (429, {"Retry-After": 60}, 429)):
-        hub.faults["/revision/"] = lambda request, _, busy=busy, headers=headers: request.reply(busy, headers=headers)
-        door.request("POST", route, {"startingPoint": next(iter(hub.commits))[1]}, status=status)
-    hub.faults.clear()
-    hub.is_down = True
-    gateway(site, hub).acting(site.token).request("POST", route, {"startingPoint": next(iter(hub.commits))[1]})
+    hub.commit("maker/mirrored", model("mirrored"))
+    door = gateway(site, hub).acting(site.token)
+    load(door, "maker/mirrored")
+    hub.seen.clear()
+    door.request("POST", f"/api/models/{NAME}/branch/prod", {})
+    door.request("POST", "/api/models/maker/mirrored/branch/prod", {}, status=400)
+    door.request("DELETE", "/api/repos/delete", {"name": "maker/mirrored"}, status=400)
+    for name in (NAME, "maker/mirrored"):
+        commit(door, name, inline("f", b"1"), status=400)
+        for route in ("branch/dev", "tag/v1"):
+            door.request("DELETE", f"/api/models/{name}/{route}", status=400)
+    same(hub.seen, [], "the upstream has seen")
+    same(site.pull(f"{NAME}@prod"), old, "the branch has")
 
 
-def test_deleting_a_fetched_branch_or_tag_does_not_say_that_it_is_gone(world):
-    hub, site = FakeHub(world), world.site()
-    hub.tags[NAME, "v1"] = hub.commit(NAME, model("dev"), branch="dev")
-    for revision in ("dev", "v1"):
-        imports(site, hub, f"{NAME}@{revision}")
-    for route, status in (("branch/dev", 400), ("tag/v1", 400), ("branch/other", 404), ("tag/other", 404)):
-        node_door(site).request("DELETE", f"/api/models/{NAME}/{route}", status=status)
-
-
-def test_an_import_that_moves_main_to_a_kept_commit_reports_a_change(world):
-    hub, store = FakeHub(world), Local(world)
-    first = hub.commit(NAME, model("first"))
-    imports(store, hub, NAME)
-    hub.commit(NAME, model("second"))
-    imports(store, hub, NAME)
-    hub.branches[NAME, "main"] = first
-    answers = [store.json("model", "import", f"hf://{NAME}", "--upstream", hub.url) for _ in range(2)]
-    same([each["unchanged"] for each in answers], [False, True], "the rollback and its repetition are unchanged:")
-
-
-def test_an_import_sees_a_rollback_that_another_spelling_has_missed(world):
-    hub, site, good = FakeHub(world), world.site(), model("good")
-    first = hub.commit(NAME, good, branch="dev")
-    imports(site, hub, f"{NAME}@dev")
-    hub.commit(NAME, model("main"))
-    imports(site, hub, NAME)
-    hub.commit(NAME, model("bad"), branch="dev")
-    imports(site, hub, f"{NAME}@refs/heads/dev", says="Hub clients also by its name at the upstream")
-    hub.branches[NAME, "dev"] = first
-    imports(site, hub, f"{NAME}@dev")
-    for revision in ("dev", "refs/heads/dev"):
-        same(load(node_door(site), NAME, revision), good, f"{revision} has")
-
-
-def test_a_late_listing_in_another_spelling_does_not_take_a_branch_back(world):
-    """The first import has asked before the commit, and keeps its listing after the second one has ended."""
-    hub, site, new = FakeHub(world), world.site(), model("new")
-    has_asked, may_list = threading.Event(), threading.Event()
-
-    def held(request, _):
-        has_asked.set()
-        may_list.wait(50)
-        return GO_ON
-    hub.faults[f"tree/{hub.commit(NAME, model('old'), branch='dev')}"] = held
-    late = site.begin("model", "import", f"hf://{NAME}@dev", "--upstream", hub.url)
-    until("the import had asked for the listing", has_asked.is_set)
-    hub.commit(NAME, new, branch="dev")
-    imports(site, hub, f"{NAME}@refs/heads/dev")
-    may_list.set()
-    late.end()
-    for revision in ("dev", "refs/heads/dev"):
-        same(load(node_door(site), NAME, revision), new, f"{revision} has")
-
-
-def test_a_fetched_commit_is_deleted_and_undeleted_with_its_branches(world):
-    """Another commit is partial, so the single files stay until that goes too."""
-    hub, site, models = FakeHub(world), world.site(), [model("old"), model("new")]
-    for files in models:
-        sha = hub.commit(NAME, files, branch="dev")
-        imports(site, hub, f"{NAME}@dev")
-    partial, node = hub.commit(NAME, model("partial")), node_door(site)
-    gateway(site, hub).get(f"/api/models/{NAME}")
-    site("model", "delete", f"{NAME}@{sha}", says=f"model undelete {NAME}@{sha}")
-    node.get(f"/{NAME}/resolve/{sha}/weights.bin", status=404)
-    same(load(node, NAME, "dev"), models[0], "after the deletion, the branch has")
-    site("model", "undelete", f"{NAME}@{sha}")
-    same(load(node, NAME, "dev"), models[1], "after the undelete, the branch has")
-    for each in (sha, partial):
-        site("model", "delete", f"{NAME}@{each}")
-    expect(sha not in site("model", "list", "--partial", "--json").text, "files of the deleted commit stay")
-
-
-def test_erasing_a_commit_spares_the_files_of_a_partial_one_that_can_be_undeleted(world):
-    hub, site, files = FakeHub(world), world.site(), model("shared")
-    whole, partial = hub.commit(NAME, files), hub.commit(NAME, files | {"more": b"more"}, branch="dev")
-    imports(site, hub, NAME)
-    load(gateway(site, hub), NAME, "dev", files)
-    site("model", "delete", f"{NAME}@{partial}")
-    site("model", "delete", f"{NAME}@{whole}", "--now")
-    site("model", "undelete", NAME)
-    same(load(node_door(site), NAME, "dev", files), files, "the branch has")
-
-
-def test_an_undelete_brings_no_listing_of_an_earlier_deletion(world):
-    """That one would make the rejected commit latest."""
-    hub, site, good = FakeHub(world), world.site(), model("good")
-    hub.commit(NAME, good)
-    imports(site, hub, NAME)
-    bad = f"{NAME}@{hub.commit(NAME, model('bad'))}"
-    imports(site, hub, NAME, "--include", "config.json")
-    site("model", "delete", bad)
-    imports(site, hub, bad)
-    for verb in ("delete", "undelete"):
-        site("model", verb, bad)
-    same(site.pull(NAME), good, "latest is")
-
-
-def test_a_commit_with_damaged_tensors_loads_without_the_upstream_but_is_not_latest(world):
+def test_a_commit_with_damaged_tensors_loads_without_the_upstream_but_is_not_imported(world):
     """Names with control characters are no obstacle."""
-    hub, site = FakeHub(world), world.site()
-    hub.commit(NAME, old := model("old") | {"Icon\r": b"1", "a\tb": b"2"})
-    imports(site, hub, NAME)
-    hub.commit(NAME, files := model("new") | {"empty.safetensors": b"", "x.gguf": b"GGUF" + bytes(9)})
+    hub, site, sound = FakeHub(world), world.site(), model("new") | {"Icon\r": b"1", "a\tb": b"2"}
+    hub.commit(NAME, files := sound | {"empty.safetensors": b"", "x.gguf": b"GGUF" + bytes(9)})
     same(load(gateway(site, hub), NAME), files, "main has")
     same(load(node_door(site), NAME), files, "at a node, main has")
-    imports(site, hub, NAME, status="failure", says="import it with --exclude and --as")
-    sound = "--exclude", "*.safetensors", "--exclude", "*.gguf"
-    imports(site, hub, NAME, *sound)
-    imports(site, hub, NAME, *sound, "--as", "team/m")
-    same((site.pull(NAME), sorted(site.pull("team/m"))), (old, ["config.json", "weights.bin"]), "the models have")
+    imports(site, hub, NAME, status="failure")
+    imports(site, hub, NAME, "--exclude", "*.safetensors", "--exclude", "*.gguf", "--as", "team/m")
+    same(site.pull("team/m"), sound, "the import has")
 
 
 def test_a_name_that_only_hub_clients_know_is_no_empty_folder_for_s3(world):

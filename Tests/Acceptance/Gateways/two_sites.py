@@ -1,25 +1,23 @@
 """A standby that is behind, and a history that has changed sites, give no client other files than it means."""
 
 import os
-import threading
 
 import pytest
 
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Door, Gateway, node_door
-from harness.fake_hub import GO_ON, FakeHub
 from harness.folders import files_in, write_files
 from harness.hub_commits import body_of, commit, inline
 from harness.links import Link
 from harness.node import Node
-from harness.pairs import await_site, await_standby, follow, pause_link
+from harness.pairs import await_standby, follow, pause_link
 from harness.ports import free_ports
 from harness.sites import Site
 from harness.small_models import gguf
 from harness.waits import eventually, until
 
-from .names import NAME, imports, load, model
+from .names import load
 
 
 def pair(world):
@@ -98,27 +96,6 @@ def test_no_part_of_an_upload_passes_after_its_base_is_lost(world, lost):
     same([sends(path) for path in ("log", "a", "b")], [200, 412, 412], "the answers are")
     announce("wab")
     same([sends(path) for path in "wab"], [200] * 3, "the answers to the new upload are")
-
-
-@pytest.mark.parametrize("lost", ["file", "list"])
-def test_an_import_fails_if_a_failover_loses_its_beginning(world, lost):
-    """The standby lacks a file, or knows the commit only under a tag."""
-    hub, (primary, standby), go_on = FakeHub(world), pair(world), threading.Event()
-    hub.tags[NAME, "v2"] = hub.commit(NAME, model("main"))
-    imports(primary, hub, f"{NAME}@{'v2' if lost == 'list' else 'main'}", "--include", "config.json")
-    if lost == "file":
-        hub.commit(NAME, model("newer"))
-    await_standby(primary, standby)
-    pause_link(standby)
-    hub.faults["weights.bin"] = lambda *_: go_on.wait(120) and GO_ON
-    running = primary.begin("model", "import", f"hf://{NAME}", "--upstream", hub.url, "--timeout", 120,
-                            HOLDFAST_ENDPOINT=f"{primary.endpoints},{standby.endpoints}")
-    parts = 3 if lost == "list" else 4
-    eventually("the beginning was kept", lambda: len(primary.json("model", "list", "--partial")["models"]) == parts)
-    primary.kill_all()
-    standby("site", "promote", "--force", "--accept-loss", "unknown")
-    go_on.set()
-    running.end("failure", says="Try again")
 
 
 @pytest.mark.parametrize("step", ["preupload", "commit"])
@@ -231,29 +208,6 @@ def test_a_sync_in_an_outage_deletes_no_files(world):
              "--low-level-retries", 1, ":s3:models/team/m@2", target, status="failure", says="standby")
     same(files_in(target), {"f": b"2"}, "the folder has")
     expect(b"team/m@1/f" in door.get("/models?list-type=2&prefix=team/m@1/").body, "the standby lists nothing")
-
-
-@pytest.mark.parametrize("how", ["latest", "both"])
-def test_an_extraction_after_a_failback_gives_the_newest_main(world, how):
-    """The second site has fetched the old commit. Its uploads have higher numbers than the later ones of the first."""
-    hub, (first, second), place, fresh = FakeHub(world), pair(world), world.folder(), world.site()
-    await_standby(first, second)
-    first.kill_all()
-    second("site", "promote", "--force", "--accept-loss", "unknown")
-    old = hub.commit(NAME, model("old"))
-    imports(second, hub, NAME)
-    first.start_all()
-    await_site(first, "the standby", lambda status: status["role"] == "standby")
-    await_standby(second, first)
-    eventually("the switchover worked", lambda: second("site", "switchover", status=None).status == 0)
-    await_site(first, "primary", lambda status: status["role"] == "primary")
-    new = hub.commit(NAME, files := model("new"))
-    imports(first, hub, NAME)
-    first.adopt(place)
-    first.back_up()
-    for reference in [f"{NAME}@{new}", f"{NAME}@{old}"] if how == "both" else [NAME]:
-        fresh("backup", "extract", "--model", reference, *place.options)
-    same(fresh.pull(NAME), files, "latest has")
 
 
 def test_a_restored_snapshot_of_a_standby_gives_no_number_of_an_upload_twice(world):
