@@ -67,13 +67,6 @@ package enum Resolver {
         package var sameAs: String?
 
         package init(name: String) { self.name = name }
-
-        package mutating func add(_ version: Version) {
-            wasPushed = wasPushed || version.fetched == nil
-            guard !version.isDeleted else { return }
-            guard let fetched = version.fetched else { return holdsPushed = true }
-            if let target = fetched.sameAs { sameAs = target } else { holdsFetched = true }
-        }
     }
 
     /// The models that a name means: the pushed ones that it may mean (3), and the one that keeps what was fetched.

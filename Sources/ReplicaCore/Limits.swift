@@ -79,6 +79,14 @@ package enum Limits {
     package static let versionBytesMax = Names.wordBytesMax
     /// Versions in one `Deletion`. With their notes and the aliases, its revision fits `shipmentBytesMax`.
     package static let deletionVersionsMax = 32
+    /// The bytes of a mirrored model's record.
+    static let mirrorRecordBytesMax = 448 << 10
+    /// The upstream's branches and tags that a record remembers.
+    static let mirrorRefsMax = 2_048
+    /// The files of which a record remembers wrong bytes.
+    static let wrongFilesMax = 256
+    /// The public commits that a record remembers although they have no import yet.
+    static let awaitedImportsMax = 16
     /// How long a deleted version can be undeleted.
     package static let deletedMilliseconds: UInt64 = 24 * 3_600_000
     /// Aliases of one model, and the moves of each that rollbacks can undo. Together they are a row of at most 75 kB.

@@ -142,7 +142,7 @@ struct Whereabouts: Sendable {
                 rights.seesNamesInStatus || isVisible($0) ? "\($0.name)@\($0.version)" : "(hidden)"
             }
         }
-        let visible = versions.filter(isVisible)
+        let visible = versions.filter { isVisible($0) && $0.origin.kind != .cache }
         return Overview.Holdings.Copies(
             unavailable: names { !isAvailable($0) }, unavailableAtOtherSite: names { otherSite?.mayServe($0) == false },
             otherSiteFailure: otherSite?.failure,

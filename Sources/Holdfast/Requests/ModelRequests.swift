@@ -46,7 +46,9 @@ enum ModelRequests {
                     if view.isShared { return nil }
                     found = try view.model(atHomeOf: asked, for: call)
                 }
-                guard let found else { throw HoldfastError(Refusal.noVersion(asked.name, asked.version)) }
+                guard let found, !found.isPartial else {
+                    throw HoldfastError(Refusal.noVersion(asked.name, asked.version))
+                }
                 guard !found.isDeleted else { throw try view.refusal(ofDeleted: found) }
                 return try view.judged(found, by: call.parts.state.access.policies)
             },

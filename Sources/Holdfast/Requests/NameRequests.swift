@@ -52,39 +52,36 @@ extension ReadView {
     func model(atHomeOf asked: ModelQuestion, for call: Call) throws(HoldfastError) -> ModelVersion? {
         let (home, word) = (try home(of: asked.name, for: call), asked.version ?? RefTable.latest)
         guard let name = home.fallback else { return nil }
-        func find(_ word: String) throws(HoldfastError) -> ModelVersion? {
-            try RequestService.rows { () throws(RowError) in try model(name, word) }
+        let (found, all, record) = try RequestService.rows { () throws(RowError) in
+            (
+                try model(name, word), try ModelReader.versions(of: name, at: point, rows: rows),
+                try MirrorReader.record(of: name, at: point, rows: rows)
+            )
         }
         // A push under one name of a fetched model does not change what its other name means.
-        if let found = try find(word), home.wasPushed || found.isFetched { return found }
-        guard !home.wasPushed || word == RefTable.latest else { return nil }
-        let all = try RequestService.rows { () throws(RowError) in
-            try ModelReader.versions(of: name, at: point, rows: rows).filter { home.wasPushed || $0.fetched != nil }
-        }.map { ModelVersion($0) }
-        if word == RefTable.latest, let latest = all.latest { return try find(latest.version) }
-        let wholes = all.filter { !$0.isDeleted && !$0.isPartial }
-        let list = "List the versions with: holdfast model list \(name)"
-        var commit: String?
-        switch Resolver.meaning(of: word, among: all.map(\.resolvable), wasPushed: home.wasPushed) {
-        case .version(let index): commit = all[index].fetchedCommit
-        case .upstream(let kept): commit = kept.first.flatMap { all[$0].fetchedCommit }
-        case .empty, .nothing: break
-        }
-        if let whole = wholes.first(where: { $0.isFetched && $0.fetchedCommit == commit }) {
+        if let found, home.wasPushed || found.isFetched { return found }
+        let kept = all.filter { !$0.record.isDeleted }
+        let versions = kept.filter { home.wasPushed ? $0.origin.kind != .cache : $0.origin.kind == .upstream }
+        let commit =
+            home.wasPushed
+            ? nil
+            : record.ref(for: word)?.commit
+                ?? kept.compactMap(\.origin.commit).first { word.count >= 7 && $0.hasPrefix(word) }
+        if let commit, let whole = versions.first(where: { $0.origin.commit == commit }) {
             throw HoldfastError(
-                .notFound, "Only Hub clients know \(asked.name)@\(word). Name its version: \(whole.reference)")
+                .notFound, "Only Hub clients know \(asked.name)@\(word). Name its version: \(name)@\(whole.version)")
         }
-        if !home.wasPushed, wholes.isEmpty || commit != nil {
+        if !home.wasPushed, versions.isEmpty || commit != nil {
             let source = "\(asked.name)\(commit == nil ? "" : "@\(word)")"
             throw HoldfastError(
                 .notFound,
-                "There is no model \(asked.name)\(asked.version.map { "@\($0)" } ?? "") yet, because only some of its files were fetched. Fetch the rest with: holdfast model import hf://\(source)"
-            )
+                "There is no model \(asked.name)\(asked.version.map { "@\($0)" } ?? ""), only files in the mirror's "
+                    + "cache. Drop them with 'holdfast model evict', or make a version with: holdfast model import "
+                    + "hf://\(source)")
         }
-        guard word == RefTable.latest, !wholes.isEmpty else { return nil }
+        guard word == RefTable.latest, !versions.isEmpty else { return nil }
         throw HoldfastError(
-            .notFound, "\(name) has no latest version: its versions are retired, or are not of the branch main. \(list)"
-        )
+            .notFound, "\(name) has no latest version. List the versions with: holdfast model list \(name)")
     }
 
     /// Says that a version is deleted, and what its reader can do.

@@ -189,6 +189,9 @@ final class RequestService: @unchecked Sendable {
         {
             throw HoldfastError(Refusal.refsWait)
         }
+        if case .mirror = envelope.command, replica.raft.role == .leader, !state.now.replicated.hasRefs {
+            throw HoldfastError(Refusal.refsWait)
+        }
         // Only the leader decides: another node's caller goes to the leader.
         if envelope.command.needsRoom, replica.raft.role == .leader,
             let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.members)

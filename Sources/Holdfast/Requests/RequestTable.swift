@@ -37,7 +37,7 @@ struct RequestTable: Sendable {
             + AuditRequests.handlers + AccessRequests.handlers + BackupRequests.handlers + ActingRequests.handlers
             + RolloutRequests.handlers + ServingRequests.handlers + EventRequests.handlers + AutomationRequests.handlers
             + BucketRequests.handlers
-            + NameRequests.handlers + LayerRequests.handlers + PartRequests.handlers
+            + NameRequests.handlers + LayerRequests.handlers + PartRequests.handlers + MirrorRequests.handlers
     }
 
     /// The request with frames of this kind.

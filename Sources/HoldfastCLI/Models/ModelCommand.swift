@@ -14,7 +14,8 @@ struct ModelCommand: ParsableCommand {
             ModelUndelete.self, ModelRetire.self,
             ModelAliasCommand.self, ModelRollback.self, ModelRollout.self, ModelLogVerb.self, ModelWatch.self,
             ModelCopy.self,
-            ModelDiff.self, ModelImport.self, ModelUploads.self, ModelPolicyCommand.self,
+            ModelDiff.self, ModelImport.self, ModelPin.self, ModelUnpin.self, ModelBlock.self, ModelUnblock.self,
+            ModelEvict.self, ModelUploads.self, ModelPolicyCommand.self,
         ])
 }
 

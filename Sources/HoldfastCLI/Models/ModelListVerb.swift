@@ -30,7 +30,7 @@ struct ModelListVerb: AsyncParsableCommand {
     var match: String?
     @Flag(help: "List the deleted versions that you can still undelete.")
     var deleted = false
-    @Flag(help: "List the single files and listings that were fetched from an upstream.")
+    @Flag(help: "List the models in the mirror's cache, and the blocked ones.")
     var partial = false
     @OptionGroup
     var read: ReadOptions
@@ -39,36 +39,44 @@ struct ModelListVerb: AsyncParsableCommand {
 
     func validate() throws {
         if version != nil, model == nil { throw ValidationError("--version needs the name of a model.") }
+        if partial, deleted || !label.isEmpty {
+            throw ValidationError("The cache has no labels and no deleted files. Leave out --label and --deleted.")
+        }
     }
 
     func run() async throws {
         let reference = try model.map { try ModelArgument.reference($0, version: version) }
+        if partial { return try await listMirrored(reference) }
         let labels = try NoteOptions.labels(label)
-        let (all, models, own, unfinished, doubts) = try await global.withStore { store in
-            var stored = try await store.storedVersions(of: reference?.name, consistency: read.consistency)
-            if let name = reference?.name, stored.allSatisfy({ $0.fetched?.sameAs != nil }), !partial,
+        let (all, models, own, cached, doubts) = try await global.withStore { store in
+            var stored = try await store.withListings(of: reference?.name, read.consistency)
+            if let name = reference?.name, stored.isEmpty,
                 let home = try await store.home(of: name, consistency: read.consistency).fallback, home != name
             {
-                stored = try await store.storedVersions(of: home, consistency: read.consistency)
+                stored = try await store.withListings(of: home, read.consistency)
             }
-            var all = stored.filter { $0.isPartial == partial }
+            var all = stored.filter { !$0.isPartial }
             if let word = reference?.version {
-                let wanted = word == "latest" && !all.contains { $0.version == word } ? stored.latest?.version : word
-                all = all.filter { $0.version == wanted || $0.aliases.contains(word) || $0.fetchedCommit == word }
+                let named = all.filter {
+                    $0.version == word || ($0.aliases + $0.tags).contains(word) || $0.fetchedCommit == word
+                }
+                all = named.isEmpty && ["latest", "main"].contains(word) ? all.filter(\.isLatest) : named
             }
             let models = all.filter { model in
                 model.isDeleted == deleted && fnmatch(match ?? "*", model.name, 0) == 0
                     && labels.allSatisfy { model.labels[$0] == $1 }
             }
             let own = try await store.ownBytes(of: models, consistency: read.consistency)
-            let noted = partial || deleted || global.json ? [] : stored
-            return (all, models, own, Self.unfinished(in: noted), noted.doubtfulNames.map(\.text))
+            let noted = deleted || global.json ? [] : stored
+            let kept = Dictionary(grouping: noted.filter { !$0.isDeleted }, by: \.name)
+            let cached = kept.filter { $0.value.allSatisfy(\.isPartial) }.keys.sorted()
+            return (all, models, own, cached, noted.doubtfulNames.map(\.text))
         }
         for doubt in doubts { StandardError.line("Note: \(doubt)") }
-        if !unfinished.isEmpty {
-            let more = unfinished.count > 1 ? " and \(Report.count(unfinished.count - 1, "other model"))" : ""
+        if !cached.isEmpty {
+            let more = cached.count > 1 ? " and \(Report.count(cached.count - 1, "other model"))" : ""
             StandardError.line(
-                "Note: Only some files of \(unfinished[0])\(more) were fetched. List them with: holdfast model list --partial"
+                "Note: The mirror's cache has files of \(cached[0])\(more). List them with: holdfast model list --partial"
             )
             if all.isEmpty, reference == nil { return }
         }
@@ -80,7 +88,7 @@ struct ModelListVerb: AsyncParsableCommand {
         }
         guard !models.isEmpty else {
             return StandardError.line(
-                all.isEmpty && !partial ? Self.emptyStore : "No version fits. List all with: holdfast model list")
+                all.isEmpty ? Self.emptyStore : "No version fits. List all with: holdfast model list")
         }
         var table = Table(
             [
@@ -89,11 +97,12 @@ struct ModelListVerb: AsyncParsableCommand {
                 ("REVISION", .right), (deleted ? "FREED AFTER" : "PUBLISHED", .right), ("LABELS", .left),
                 ("MESSAGE", .left),
             ],
-            wideOnly: Set(["FILES", "REVISION", "LABELS"] + (partial ? ["VERSION", "ALIASES", "OWN"] : ["MESSAGE"])))
+            wideOnly: ["FILES", "REVISION", "LABELS", "MESSAGE"])
         for (model, own) in zip(models, own) {
             let marks = (model.retired ? " (retired)" : "") + (model.incomplete == nil ? "" : " (incomplete)")
             table.add([
-                model.name, model.version + marks, model.aliases.joined(separator: ","),
+                model.name, model.version + marks,
+                (model.aliases + model.tags + (model.isLatest ? ["latest"] : [])).joined(separator: ","),
                 Units.bytes(model.bytes), own.map(Units.bytes) ?? "?",
                 "\(model.files)", "\(model.revision)",
                 Units.time(milliseconds: model.freedAfterMilliseconds ?? model.publishedMilliseconds),
@@ -103,15 +112,39 @@ struct ModelListVerb: AsyncParsableCommand {
         table.print()
     }
 
-    /// The models of which some commit was fetched only in part.
-    private static func unfinished(in versions: [ModelVersion]) -> [String] {
-        func commits(where fits: (ModelVersion) -> Bool) -> Set<ModelReference> {
-            Set(
-                versions.filter { !$0.isDeleted && fits($0) && $0.fetched?.sameAs == nil }.map {
-                    ModelReference(name: $0.name, version: $0.fetchedCommit)
-                })
+    private func listMirrored(_ reference: ModelReference?) async throws {
+        let models = try await global.withStore { store in
+            var names = reference.map { [$0.name.lowercased()] }
+            if let reference, let home = try await store.home(of: reference.name, consistency: read.consistency).fetched
+            {
+                names?.append(home.lowercased())
+            }
+            return try await store.mirroredModels(consistency: read.consistency).filter { model in
+                let commits = model.commits + model.blockedCommits
+                return names?.contains(model.name.lowercased()) != false && fnmatch(match ?? "*", model.name, 0) == 0
+                    && reference?.version.map { word in commits.contains { $0.hasPrefix(word) } } != false
+            }
         }
-        return Set(commits(where: \.isPartial).subtracting(commits(where: \.isFetched)).map(\.name)).sorted()
+        if let reference, models.isEmpty { throw Store.notCached(reference) }
+        if global.json { return StandardOutput.json(["models": models]) }
+        guard !models.isEmpty else { return StandardError.line("The mirror's cache has no such model.") }
+        func shown(_ isWhole: Bool, _ commits: [String]) -> String {
+            isWhole ? "yes" : commits.isEmpty ? "no" : commits.map { $0.prefix(7) }.joined(separator: ",")
+        }
+        var table = Table(
+            [
+                ("MODEL", .left), ("SIZE", .right), ("FILES", .right), ("LAST USED", .right), ("PUBLIC", .left),
+                ("PINNED", .left), ("BLOCKED", .left), ("COMMITS", .left),
+            ], wideOnly: ["COMMITS"])
+        for model in models {
+            table.add([
+                model.name, Units.bytes(model.bytes), "\(model.files)",
+                model.lastUsedMilliseconds.map { Units.time(milliseconds: $0) } ?? "-", shown(model.isPublic, []),
+                shown(model.isPinned, model.pinnedCommits), shown(model.isBlocked, model.blockedCommits),
+                model.commits.joined(separator: ","),
+            ])
+        }
+        table.print()
     }
 }
 

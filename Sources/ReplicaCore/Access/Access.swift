@@ -77,6 +77,7 @@ extension Command {
         case .automation: .cluster(.members)
         case .audit, .layerDigests: .members
         case .backup(let command): command.access
+        case .mirror(let command): command.access
         case .bucket(_, let command): command.access
         case .complete, .lineage, .uploadExpire, .partsExpire, .raiseFeatures, .beginRefs, .site, .free: .members
         }

@@ -19,6 +19,9 @@ extension AccessTable {
         func deed(_ names: NamePattern) -> String {
             verb.subject == .cluster ? verb.word : "\(verb.word) on the \(verb.subject) '\(names)'"
         }
+        if verb == .pull, !names.isPrefix, publicModels.contains(names.description) {
+            return (true, "Every token may pull the public model '\(names)'.")
+        }
         guard let granted = role(token.role).flatMap({ Rights($0).rule(allowing: access) }) else {
             return (false, "The role \(token.role) does not grant \(deed(names)).")
         }

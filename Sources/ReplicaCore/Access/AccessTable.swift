@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// All tokens and roles, in memory. It decides every `Access`.
 ///
 /// Invariants:
@@ -27,7 +29,9 @@ package struct AccessTable: Sendable, Equatable {
     /// The token of this site's first administrator; nil until the log has named it.
     package private(set) var first: TokenID?
     package private(set) var policies = PolicyTable()
-    /// The last revision that changed the table; 0 for none.
+    /// The mirrored models that every client token may pull.
+    private(set) var publicModels: Set<String> = []
+    /// The last revision that changed a token, a role, a quota or a policy; 0 for none.
     package private(set) var lastRevision: UInt64 = 0
 
     package init() {}
@@ -66,7 +70,7 @@ package struct AccessTable: Sendable, Equatable {
         case .token(let id):
             guard let entry = entries[id], case .active = entry.record.state, !entry.record.hasExpired(at: time)
             else { return .nothing }
-            return entry.rights
+            return entry.rights.pulling(publicModels)
         }
     }
 
@@ -110,6 +114,7 @@ package struct AccessTable: Sendable, Equatable {
 
     /// Whether a token has lost something that it had in an older table.
     package func withdraws(from older: AccessTable) -> Bool {
+        if publicModels != older.publicModels, !publicModels.isSuperset(of: older.publicModels) { return true }
         guard lastRevision != older.lastRevision || localTokens != older.localTokens else { return false }
         return older.entries.contains { id, old in
             guard let new = entries[id] else { return old.record.state == .active }
@@ -172,6 +177,11 @@ package struct AccessTable: Sendable, Equatable {
     /// Takes a system key of any kind.
     mutating func take(key: Bytes, value: Bytes, revision: UInt64) throws(RowError) {
         do throws(DecodeError) {
+            if let (name, record) = try MirrorRecord.read(key: key, value: value),
+                record.isPublic != publicModels.contains(name)
+            {
+                publicModels.formSymmetricDifference([name])
+            }
             guard let change = try Change(key: key, value: value) else { return }
             take(change)
             lastRevision = max(lastRevision, revision)
@@ -195,7 +205,9 @@ package struct AccessTable: Sendable, Equatable {
     /// Reads the table as of a revision. Rows that a seed has staged above it do not count.
     package init<Rows: RowReader & ~Copyable>(at point: ReadPoint, rows: borrowing Rows) throws(RowError) {
         self.init()
-        for prefix in [QuotaRecord.allKeys, ModelPolicy.allKeys, RoleRecord.allKeys, TokenRecord.allKeys] {
+        for prefix in [
+            MirrorRecord.allKeys, QuotaRecord.allKeys, ModelPolicy.allKeys, RoleRecord.allKeys, TokenRecord.allKeys,
+        ] {
             let found = try History.read(
                 RangeQuery(.prefix(prefix), space: .system), at: point, bytesMax: .max, rows: rows)
             for kv in found.kvs { try take(key: kv.key, value: kv.value, revision: kv.modRevision) }

@@ -76,13 +76,15 @@ extension Applier {
         return new > old ? try refusal(ofAdding: new - old, to: upload.name, &group) : nil
     }
 
-    /// Why a model may not get so many more bytes, if so.
+    /// Why a model may not get so many more bytes, if so. If evicting entries of the cache makes room, this does so, in
+    /// revisions of its own. So nothing may refuse the command afterwards.
     ///
     /// - Parameter isReplaced: true for the uploads whose place these bytes take.
     mutating func refusal(
         ofAdding bytes: UInt64, to name: String, _ group: inout ApplyGroup,
         isReplaced: (UploadRecord) -> Bool = { _ in false }
     ) throws(RowError) -> Refusal? {
+        var going: [Eviction] = []
         for quota in access.quotas where quota.covers(name) {
             group.overlay.settle()
             let open = uploads.filter { !isReplaced($0) }.map(\.info)
@@ -93,8 +95,14 @@ extension Applier {
                     try quota.versionBytes(at: readPoint, rows: group.overlay)
                 }
             quotaBytes[quota.models] = versions
-            let use = (versions: UInt64(clamping: versions), uploads: quota.uploadBytes(of: open))
-            guard let limit = quota.bytes, use.versions.plus(use.uploads).plus(bytes) > limit else { continue }
+            let gone: Int128 = going.filter { quota.covers($0.entry.name) }.reduce(0) { $0 + Int128($1.bytes) }
+            let use = (versions: UInt64(clamping: versions - gone), uploads: quota.uploadBytes(of: open))
+            let total = use.versions.plus(use.uploads).plus(bytes)
+            guard let limit = quota.bytes, total > limit else { continue }
+            if let more = try evictable(total - limit, in: quota, except: going, &group) {
+                going += more
+                continue
+            }
             let advice =
                 use.versions.plus(bytes) > limit
                 ? "Delete versions, or ask for more. See the quotas with: holdfast access quota list"
@@ -104,6 +112,7 @@ extension Applier {
                 "The quota of \(ByteSize.roundedDown(limit)) for '\(quota.models)' has no room for \(ByteSize.roundedDown(bytes)) more. "
                     + advice)
         }
+        try free(going.map(\.entry), as: "mirror.evict", &group)
         return nil
     }
 

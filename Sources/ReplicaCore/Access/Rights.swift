@@ -17,6 +17,8 @@ package struct Rights: Sendable, Hashable {
 
     private let holder: Holder
     private var rules: [Rule] = []
+    /// Models that it may pull without a rule.
+    private var publicModels: Set<String> = []
 
     private init(holder: Holder) { self.holder = holder }
 
@@ -56,6 +58,13 @@ package struct Rights: Sendable, Hashable {
         }
     }
 
+    /// The same rights, and for a client also the right to pull these models.
+    func pulling(_ publicModels: Set<String>) -> Rights {
+        var rights = self
+        if holder == .client { rights.publicModels = publicModels }
+        return rights
+    }
+
     package func allows(_ access: Access) -> Bool {
         if case .member = holder { return true }
         switch access {
@@ -65,6 +74,8 @@ package struct Rights: Sendable, Hashable {
         case .anySite: return holder == .otherSite || holder == .replacedSite
         case .joining: return holder == .joining
         case .enrolling: return holder == .enrolling
+        case .models(.pull, let names) where !names.isPrefix && publicModels.contains(names.description): return true
+        case .somewhere(.pull) where !publicModels.isEmpty: return true
         case .cluster, .keys, .models, .somewhere: return rule(allowing: access) != nil
         case .everything: return covers(.administrator)
         case .all(let parts): return holder != .nobody && parts.allSatisfy(allows)

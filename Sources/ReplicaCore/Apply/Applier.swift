@@ -353,6 +353,7 @@ package struct Applier: Sendable {
         case .audit(let command): return try perform(command, &group)
         case .backup(let command): return try perform(command, &group)
         case .bucket(let number, let command): return try perform(command, of: number, &group)
+        case .mirror(let command): return try perform(command, &group)
         case .layerDigests(let layers): return keep(layers, &group)
         case .automation(let reason): return pauseAutomation(reason, &group)
         case .openSession, .closeSession: preconditionFailure("sessions are handled before")

@@ -37,6 +37,7 @@ extension Command: Coded {
         static let partsExpire: UInt8 = 98
         static let rollout: UInt8 = 99
         static let beginRefs: UInt8 = 100
+        static let mirror: UInt8 = 104
     }
 
     /// Whether a command that begins with this byte writes users' keys.
@@ -148,6 +149,9 @@ extension Command: Coded {
         case .rollout(let command):
             writer.byte(Tag.rollout)
             command.encode(into: &writer)
+        case .mirror(let command):
+            writer.byte(Tag.mirror)
+            command.encode(into: &writer)
         case .layerDigests(let layers):
             writer.byte(Tag.layerDigests)
             layers.encode(into: &writer)
@@ -208,6 +212,7 @@ extension Command: Coded {
         case Tag.backup: return .backup(try .decode(from: &reader))
         case Tag.automation: return .automation(pausedFor: try reader.optionalText())
         case Tag.rollout: return .rollout(try .decode(from: &reader))
+        case Tag.mirror: return .mirror(try .decode(from: &reader))
         case Tag.layerDigests: return .layerDigests(try .decode(from: &reader))
         case Tag.bucket: return .bucket(try reader.varint(), try .decode(from: &reader))
         case Tag.site: return .site(try SiteCommand.decode(from: &reader))

@@ -83,6 +83,7 @@ package enum Command: Sendable, Hashable {
     case bucket(UInt64, BucketCommand)
     /// It needs `FeatureVersion.fifth`.
     case layerDigests(LayerDigests)
+    case mirror(MirrorCommand)
     case rollout(RolloutCommand)
 }
 
@@ -108,7 +109,7 @@ extension Command {
         case .rollout(let command): command.isOfLeader ? .leader : nil
         case .policy(.endorse): .leader
         case .policy: nil
-        case .access: nil
+        case .access, .mirror: nil
         case .uploadReserve, .uploadReceived, .quota: nil
         case .complete(let node, let incarnation, _, _): .member(node, incarnation)
         // A member that does not lead sends `holdForSeed` when a standby asks it for history, and `drilled` when it led

@@ -51,6 +51,7 @@ extension Command {
         case .lineage(let lineage):
             return lineage == .zero ? Refusal(.invalidArgument, "A cluster ID must not be zero.") : nil
         case .audit, .layerDigests: return nil
+        case .mirror(let command): return command.refusal
         case .backup(let command): return command.refusal
         case .bucket(_, let command): return command.refusal
         case .automation(let reason):

@@ -54,6 +54,8 @@ extension Applier {
             if !changing.isEmpty, let refusal = try refusal(ofAdding: bytes, to: name, &group) {
                 return .refused(refusal)
             }
+            // An eviction may have taken the revision that was to migrate the model.
+            if table.since != nil { table = try refs(of: name, &group) }
         }
         begin(&group)
         let versions = Set(deletion.versions)

@@ -35,15 +35,15 @@ extension Applier {
             return .refused(breach.refusal(wanted.name, nil))
         }
         let isCacheEntry = placement?.origin.kind == .cache && existing?.origin.kind == .cache
-        if let existing, !(isCacheEntry && existing.record.state == .freed) {
+        if let existing, !(isCacheEntry && existing.record.isDeleted && !isLeadersRepair) {
             guard existing.record.root == wanted.root, wanted.ends == nil else {
                 return .refused(.hasOtherContent(wanted.name, version))
             }
             if existing.record.isDeleted, !isLeadersRepair {
-                guard wanted.placement?.origin.isBroughtIn == true || isCacheEntry else {
+                guard wanted.placement?.origin.isBroughtIn == true else {
                     return .refused(.wasDeleted(wanted.name, version))
                 }
-                if !isCacheEntry, let refusal = refusal(of: .model(.delete, wanted.name), group) {
+                if let refusal = refusal(of: .model(.delete, wanted.name), group) {
                     return .refused(refusal)
                 }
             }
@@ -56,6 +56,8 @@ extension Applier {
             return .refused(refusal)
         }
         if let refusal = try takeRoom(for: wanted, from: place, &group) { return .refused(refusal) }
+        // An eviction may have taken the revision that was to migrate the model.
+        if table.since != nil { table = try refs(of: wanted.name, &group) }
         var record = ModelRecord(
             root: wanted.root, bytes: wanted.bytes, chunks: wanted.chunks, files: wanted.files, upload: upload.id,
             uploadNumber: upload.number, time: time ?? group.time, notes: wanted.notes, marks: wanted.marks)
@@ -210,6 +212,7 @@ extension Applier {
         let kind: ModelLogEntry.Kind = record.returnedAt == 0 ? .published : .undeleted
         try log(kind, name, version: version, by: placement?.cause, &group)
         if let placement { try place(version, of: name, placement, in: &table, &group) }
+        try noteInMirror(record, name, version, &group)
         let revision = commit(&group)
         return StoredVersion(
             name: name, version: version, record: record, publishedRevision: revision, modRevision: revision,

@@ -13,13 +13,18 @@ extension Applier {
         guard featureVersion >= FeatureVersion.fifth, let fetched = version.fetched,
             !fetched.isPartial || fetched.revision != nil
         else { return nil }
+        return try refusal(ofFetching: name, isReturning: isReturning, &group)
+    }
+
+    /// The same for any import or listing.
+    func refusal(ofFetching name: String, isReturning: Bool, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
         let (spellings, policies) = (try spellings(of: name, &group), access.policies.covering(name))
         let found = Resolver.home(of: name, among: spellings) { other in policies.allSatisfy { $0.covers(other) } }
         guard let home = found.fetched, home != name, !isReturning || home.lowercased() != name.lowercased() else {
             return nil
         }
         let pointer = spellings.first { $0.sameAs == home }
-        let advice = pointer.map { " To free the name, use: holdfast model delete \($0.name) --all" } ?? ""
+        let advice = pointer.map { " To free the name, use: holdfast model evict \($0.name)" } ?? ""
         return Refusal(
             .alreadyExists,
             "\(name) is another name of the fetched model \(home), and cannot get versions of its own. Use that model, "

@@ -35,8 +35,12 @@ extension Applier {
         guard !wanted.needsListing else {
             return Refusal(.preconditionFailed, "Only 'holdfast model import' of release 0.4.0 can make this version.")
         }
+        if let refusal = try refusal(ofMirror: version, of: name, placement.origin, &group) { return refusal }
         if [.upstream, .cache].contains(placement.origin.kind) {
-            return try refusal(ofFetched: new, in: name, isReturning: placement.origin.isBroughtIn, &group)
+            guard placement.origin.kind == .upstream || version.hasPrefix(MirrorRecord.listingPrefix) else {
+                return nil
+            }
+            return try refusal(ofFetching: name, isReturning: placement.origin.isBroughtIn, &group)
         }
         if placement.isCommit, wanted.ifLatest == "", table.latest.version == nil,
             let refusal = try refusal(ofHiding: name, &group)

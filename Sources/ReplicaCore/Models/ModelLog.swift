@@ -90,6 +90,7 @@ package enum ModelLog {
         if key.starts(with: Endorsement.allKeys) { _ = try Endorsement(decoding: value) }
         if key.starts(with: Rollout.allKeys) { _ = try Rollout(decoding: value) }
         _ = try entry(key: key, value: value)
+        _ = try MirrorRecord.read(key: key, value: value)
         _ = try AccessTable.Change(key: key, value: value)
     }
 }

@@ -44,6 +44,11 @@ extension ModelReader {
             guard let place = (0...fitting).last(where: { lower[$0] > key[$0] }) else { break }
             from = key[..<place] + [upper[place] > key[place] ? upper[place] : lower[place]] + upper[(place + 1)...]
         }
+        // Another name of a mirrored model has only a record.
+        for (other, record) in try MirrorReader.spellings(of: name, at: point, rows: rows)
+        where record.sameAs != nil && !found.contains(where: { $0.name == other }) {
+            found.append(try spelling(other, at: point, rows: rows))
+        }
         return found
     }
 
@@ -66,16 +71,17 @@ extension ModelReader {
         _ name: String, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> Resolver.Spelling {
         let prefix = ModelName.keys(of: name)
-        let files = prefix + FetchedVersion.filePrefix.utf8
+        let files = prefix + MirrorRecord.filePrefix.utf8
         var spelling = Resolver.Spelling(name: name)
         for (var from, below) in [(files + [0xFF], prefix + [0xFF]), (prefix, files)] {
             while !spelling.holdsPushed {
                 let page = try models(.range(from: from, below: below), limit: 64, at: point, rows: rows)
-                for version in page where version.name == name { spelling.add(version.resolvable) }
+                for version in page where version.name == name { spelling.add(version) }
                 guard page.count == 64, let last = page.last else { break }
                 from = ModelName.key(last.name, last.version) + [0]
             }
         }
+        if let record = try MirrorReader.stored(name, at: point, rows: rows) { spelling.sameAs = record.sameAs }
         return spelling
     }
 
@@ -221,6 +227,16 @@ extension ModelReader {
                 $0.text.lexicographicallyPrecedes($1.text)
             }
         return (entries.map { ($0.word, $0.version) }, end.map { $0 + [0] })
+    }
+}
+
+extension Resolver.Spelling {
+    fileprivate mutating func add(_ version: StoredVersion) {
+        let isPushed = [.push, .branch].contains(version.origin.kind)
+        wasPushed = wasPushed || isPushed
+        guard !version.record.isDeleted else { return }
+        guard !isPushed else { return holdsPushed = true }
+        if let target = version.fetched?.sameAs { sameAs = target } else { holdsFetched = true }
     }
 }
 

@@ -294,6 +294,11 @@ enum RowKey {
         return row
     }
 
+    /// The row of `LastUse`.
+    static func lastUse(_ name: String, _ entry: String) -> [UInt8] { [metaByte, 97] + "\(name)@\(entry)".utf8 }
+    /// The list of `UpstreamOutage`.
+    static let upstreamOutages: [UInt8] = [metaByte, 98]
+
     /// What one revision did that the `rewind`-th command undid.
     static func orphan(rewind: UInt64, revision: UInt64) -> [UInt8] {
         var row = numbered(orphanByte, rewind)

@@ -182,6 +182,7 @@ extension Command {
         case .bucket(_, .revive): true
         case .audit, .automation, .bucket, .layerDigests, .partsExpire: false
         case .backup(let command): command.isWrite
+        case .mirror(let command): command.isWrite
         case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .beginRefs, .site:
             false
         }

@@ -279,6 +279,9 @@ MESSAGES = [
     named("model.list", name="hostile"),
     named("model.find", name="hostile", version="1"),
     named("model.home", name="Hostile"),
+    named("mirror.state", name="hostile"),
+    named("mirror.entries", name="hostile", entries=["partial-file-0"]),
+    named("mirror.list", after=""),
     named("model.named", prefix="host", limit=9, ending="/", delimiter="@", onlyMain=False, ignoresCase=False,
           **{"from": "hostile@1"}),
     named("model.layers", name="hostile", version="1", root=CHUNK.hex(), computes=True),
@@ -317,6 +320,8 @@ MESSAGES = [
     named("model.publishTo", upload=UPLOAD.hex(), name="hostile", root=CHUNK.hex(), bytes=1, files=1, chunks=1,
           placement={"ref": "dev", "origin": {"kind": 2, "author": "", "parent": "1", "movedLatest": False,
                                               "isBroughtIn": False}}),
+    named("model.publishTo", upload=UPLOAD.hex(), name="hostile", root=CHUNK.hex(), bytes=1, files=1, chunks=1,
+          placement={"origin": {"kind": 1, "author": "", "movedLatest": False, "isBroughtIn": False}}),
     # Nobody can make this directory.
     job("backup.add", isKeyNew=False, isPaused=True, location={
         "url": "file:///proc/hostile", "key": "AGE-SECRET-KEY-19ZQFA7UDXG2HSHJK45CZ8UVKXQER8WNTH005QKM6N65SMR0LN2VQLRL4H3", "credentials": {"accessKey": "a", "secretKey": "s", "sessionToken": "t"}}),

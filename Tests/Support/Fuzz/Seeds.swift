@@ -80,6 +80,15 @@ enum Seeds {
         .compact(revision: 2), .openSession, .closeSession, .lineage(Lineage(1, 2)),
         .uploadBegin(UploadID(1, 2), name: "m", version: nil), .uploadAdd(UploadID(1, 2), first: 0, ids: [.zero]),
         .uploadAbort(UploadID(1, 2)), .uploadExpire(before: 9), .partsExpire(before: 9),
+        .mirror(.outage("https://hub", "down")),
+        .mirror(
+            .change(
+                "m",
+                [
+                    .point(revision: "main", commit: String(repeating: "a", count: 40), askedAt: 1),
+                    .describe(upstreamName: "M", card: ["a": "b", "c": "d"]), .markPublic(commits: []),
+                    .pin(commit: "", files: ["partial-file-0"]), .block(commit: ""),
+                ])),
         .rollout(RolloutCommand(name: "m", alias: "prod", .abort)),
         .rollout(
             RolloutCommand(

@@ -103,8 +103,9 @@ struct OverviewFacts {
                 "The other site cannot serve \(SiteService.list(copies.unavailableAtOtherSite)). Its status says why.",
             command: (try? site.get()).map { "holdfast status --endpoint \($0.peer.joined(separator: ","))" })
         let names: [Condition] = (try? holdings.get().doubtfulNames) ?? []
+        let outages: [Condition] = (try? holdings.get().outages) ?? []
         return (copies.unavailable.isEmpty ? [] : [here]) + (copies.unavailableAtOtherSite.isEmpty ? [] : [there])
-            + names
+            + names + outages
     }
 
     /// Adds what `cluster status` leaves to the reader: what happens by itself, and a command where there is none.

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ReplicaCore
 
 /// What an `Overview` needs beside the status.
@@ -21,7 +22,9 @@ enum OverviewRequests {
                         restoredMilliseconds: proven[BackupLevel.drill.rawValue],
                         isWithoutModels: found.isWithoutModels(repository), sharesDisk: repository.standing.sharesDisk)
                 }
-                let names = found.versions.map(\.name).filter { rights.allows(.model(.pull, $0)) }
+                let names = found.versions.filter { $0.origin.kind != .cache }.map(\.name).filter {
+                    rights.allows(.model(.pull, $0))
+                }
                 let models = Overview.Holdings.Models(names: Set(names).count, versions: names.count)
                 var holdings = Overview.Holdings(
                     models: rights.allows(ModelRequests.list.access) ? models : nil, backups: backups,
@@ -31,9 +34,28 @@ enum OverviewRequests {
                 let spans = try await services.answering { () throws(Refusal) in try await services.storedSpans() }
                 (holdings.historyMilliseconds, holdings.auditMilliseconds) = (spans?.history, spans?.audit)
                 holdings.doubtfulNames = try await doubtfulNames(for: call)
+                holdings.outages = try await outages(for: call)
                 return holdings
             }
         ]
+    }
+
+    /// The upstreams that gateways cannot reach; nil if there are none.
+    private static func outages(for call: Call) async throws(HoldfastError) -> [Condition]? {
+        let (services, now) = (call.parts.services, WallClock.milliseconds)
+        let outages = try await services.answering { () throws(Refusal) in
+            try await services.read { rows in try UpstreamOutage.read(at: now, rows: rows) }
+        }
+        // A reason may name a model.
+        let seesReason = call.rights.seesNamesInStatus
+        let conditions = outages.map {
+            Condition(
+                id: "upstream-down", severity: .warning, since: $0.since,
+                text: "A gateway cannot reach the upstream \($0.upstream), and serves only what the cluster has."
+                    + (seesReason ? " \($0.reason)" : ""),
+                command: "holdfast model list --partial")
+        }
+        return conditions.isEmpty ? nil : conditions
     }
 
     /// Nil if there are none.

@@ -99,7 +99,8 @@ extension Store {
     /// - Parameter reason: nil ends the outage at once.
     package func reportOutage(of upstream: String, reason: String?) async throws(HoldfastError) {
         func short(_ text: String) -> String {
-            String(decoding: text.utf8.filter(UpstreamOutage.isPrintable).prefix(UpstreamOutage.bytesMax), as: UTF8.self)
+            String(
+                decoding: text.utf8.filter(UpstreamOutage.isPrintable).prefix(UpstreamOutage.bytesMax), as: UTF8.self)
         }
         _ = try await router.command(.mirror(.outage(short(upstream), reason.map(short))), deadline: deadline)
     }

@@ -101,6 +101,8 @@ public struct Overview: Codable, Sendable {
         public var auditMilliseconds: UInt64?
         /// Names that may mean other weights than their readers think. `Overview.conditions` has them too.
         var doubtfulNames: [Condition]?
+        /// The upstreams that gateways cannot reach.
+        var outages: [Condition]?
     }
 
     /// The followers of the models that the caller may pull, at both sites.
