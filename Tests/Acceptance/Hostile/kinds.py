@@ -144,6 +144,9 @@ COMMANDS = [
     command(20, "alias, tag", name, string("alias", "v1"), varint("step", 6), string("version", "1"),
             varint("condition", 0)),
     command(100, "refs, begin"),
+    command(104, "mirror, point", tag(1), name, varint("changes", 1), tag(1), string("revision", "main"),
+            string("commit", "a" * 40), varint("revision", 1)),
+    command(104, "mirror, outage", tag(2), string("upstream", "hub"), optional(string("reason", "down"))),
     command(22, "upload, reserve", upload, varint("bytes", 1)),
     command(23, "upload, received", upload, chunk, varint("ordinal", 0), varint("bytes", 1), token),
     command(24, "quota", pattern, optional(varint("bytes", 1))),
@@ -320,8 +323,6 @@ MESSAGES = [
     named("model.publishTo", upload=UPLOAD.hex(), name="hostile", root=CHUNK.hex(), bytes=1, files=1, chunks=1,
           placement={"ref": "dev", "origin": {"kind": 2, "author": "", "parent": "1", "movedLatest": False,
                                               "isBroughtIn": False}}),
-    named("model.publishTo", upload=UPLOAD.hex(), name="hostile", root=CHUNK.hex(), bytes=1, files=1, chunks=1,
-          placement={"origin": {"kind": 1, "author": "", "movedLatest": False, "isBroughtIn": False}}),
     # Nobody can make this directory.
     job("backup.add", isKeyNew=False, isPaused=True, location={
         "url": "file:///proc/hostile", "key": "AGE-SECRET-KEY-19ZQFA7UDXG2HSHJK45CZ8UVKXQER8WNTH005QKM6N65SMR0LN2VQLRL4H3", "credentials": {"accessKey": "a", "secretKey": "s", "sessionToken": "t"}}),

@@ -187,6 +187,15 @@ import Testing
                 ModelRequests.publishTo,
                 #"{"bytes":9,"chunks":3,"files":1,"name":"m","placement":{"origin":{"author":"ci","isBroughtIn":false,"kind":2,"movedLatest":false,"parent":"1"},"ref":"dev"},"root":"\#(zero)","upload":"\#(UploadID(1, 2).hex)"}"#,
                 model),
+            try same(
+                MirrorRequests.state, #"{"name":"m"}"#,
+                #"{"record":{"blocks":["b"],"card":{"hf-task":"t"},"isPublic":true,"pins":{"":[]},"publicCommits":["a"],"refs":[{"commit":"a","movedAt":2,"revision":"main","served":["a"]}],"sameAs":"n","upstreamName":"M","wrongBytes":{"9":1}},"revision":3,"unprovenCommits":["c"]}"#
+            ),
+            try same(MirrorRequests.entries, #"{"entries":["partial-file-0"],"name":"m"}"#, #"{"entries":{}}"#),
+            try same(
+                MirrorRequests.list, #"{"after":"l"}"#,
+                #"{"models":[{"blockedCommits":["b"],"bytes":9,"commits":["a"],"files":1,"isBlocked":false,"isPinned":false,"isPublic":true,"lastUsedMilliseconds":1,"name":"m","pinnedCommits":["a"],"upstreamName":"M"}]}"#
+            ),
             try same(ActingRequests.permit, #"{"bytes":1,"chunk":"\#(zero)","model":"m@1"}"#, "{}"),
             try same(ActingRequests.secrets, #"{"secrets":["\#(zero)"]}"#, #"{"secrets":[]}"#),
             try same(

@@ -124,7 +124,7 @@ extension Store {
         if found.count == 1, let commit = found.first { return commit }
         let advice =
             record.ref(for: word).map { "It has last named \(name)@\($0.commit)" }
-            ?? "See the commits with: holdfast model list --partial \(name) --wide"
+            ?? "See the commits with: holdfast model list --partial --wide"
         throw HoldfastError(.invalidArgument, "'\(word)' is not the ID of a commit of \(name). \(advice)")
     }
 

@@ -21,7 +21,8 @@ enum MirrorRequests {
         var models: [MirroredModel]
     }
 
-    static let entriesMax = 256
+    /// So many names fit into the input of a request.
+    static let entriesMax = 128
     /// A shorter page is the last one.
     static let modelsMax = 256
 
