@@ -33,12 +33,7 @@ extension Store {
         return await readableManifest(of: found)
     }
 
-    /// Whether a version of this store has the files of another store's version, with other cuts.
-    package func isTwin(_ own: ModelVersion, of other: ModelVersion, in store: Store) async -> Bool {
-        await isTwin(own, of: other, from: store.chunkSource)
-    }
-
-    /// The same for a version whose chunks come from anywhere.
+    /// Whether a version of this store has the files of another version, with other cuts.
     func isTwin(_ own: ModelVersion, of other: ModelVersion, from source: any ChunkSource) async -> Bool {
         guard own.mayBeTwin(of: other), let mine = await readableManifest(of: own) else { return false }
         return await readableManifest(of: other, from: source)?.hasSameFiles(as: mine) == true
@@ -75,7 +70,7 @@ extension Store {
 
 extension ModelVersion {
     /// Whether the two may have the same files with other cuts. Only their manifests can tell.
-    package func mayBeTwin(of other: ModelVersion) -> Bool {
+    fileprivate func mayBeTwin(of other: ModelVersion) -> Bool {
         root != other.root && (bytes, files) == (other.bytes, other.files) && bytes > ModelLimits.chunkBytesMax
     }
 }

@@ -28,13 +28,33 @@ def test_extract_brings_one_model_back(world):
     site.delete("model@1")
     site.delete("model@2")
     site.back_up()
-    site("backup", "extract", "--model", "model@prod", "--as", "other", says="prod")
-    site("backup", "extract", "--model", "model", says="model@3")
-    expect((site.pull("other"), site.pull("model@3")) == (one, two), "the extracted versions have other bytes")
+    site("backup", "extract", "--model", "model@prod", "--as", "other", says="model alias set other prod 1")
+    site("backup", "extract", "--model", "model", says="so model@2 is that now")
+    expect((site.pull("other"), site.pull("model")) == (one, two), "the extracted versions have other bytes")
     site("backup", "extract", "--model", "model@2", "--if-absent")
-    same(len(site.versions()), 2, "the number of versions is")
+    same(sorted(site.versions()), ["model@2", "other@1"], "the versions are")
     world("backup", "extract", "--model", "model@1", "--local", "elsewhere", *place.options)
     expect(world.pull("model", "--local", "elsewhere") == one, "another store got other bytes")
+
+
+@pytest.mark.parametrize("names", [("1", "2", "3", "4"), ("v1.0", "v1.1", "v1.2", "v1.3")])
+def test_an_erased_version_comes_back_under_its_name_and_moves_no_ref(world, names):
+    """It keeps its time. The next push becomes the latest, and --keep takes the extracted version for the oldest."""
+    site, (first, second, third, fourth) = world.site(), (f"m@{name}" for name in names)
+    files = [site.publish(version) for version in (first, second, third)]
+    site("model", "alias", "set", "m", "prod", names[0])
+    time = site.versions()[first]["publishedMilliseconds"]
+    site.adopt(world.folder())
+    site.back_up()
+    site.delete(first)
+    result = site.json("backup", "extract", "--model", first)
+    same((result["target"], result["commands"]), (first, [f"holdfast model alias set m prod {names[0]}"]), "it says")
+    expect([site.pull(first), site.pull("m")] == [files[0], files[2]], "a name has other bytes")
+    same([site.versions()[first][field] for field in ("publishedMilliseconds", "aliases")], [time, []], "it has")
+    site("backup", "extract", "--model", second, "--as", first, status=2, says="exists with other content")
+    site("model", "push", fourth, __file__, "--keep", 3)
+    same(sorted(site.versions()), [second, third, fourth], "the versions are")
+    same(list(site.pull("m")), ["verbs.py"], "the latest version has")
 
 
 def test_extract_mends_a_version_that_lost_a_chunk(world):

@@ -36,7 +36,6 @@ def test_an_extract_takes_no_retired_version_for_the_latest(world):
     site.back_up()
     site("backup", "extract", "--model", "m", "--as", "copy")
     same(site.pull("copy"), files, "the copy has")
-    site("backup", "extract", "--model", "m@2", "--as", "other", says="m@2 was retired")
 
 
 def test_an_extract_takes_no_older_meaning_of_a_name(world):

@@ -288,8 +288,7 @@ def test_an_old_checkpoint_does_not_become_the_newest_of_its_folder_unnoticed(wo
     site("model", "copy", "team/run@1", "team/archive", says="now get team/archive@2 instead of team/archive@1")
     site("model", "copy", "team/run@1", "team/run@best")
     same(site.versions()["team/run@best"]["labels"], {}, "the labels of the copy are")
-    for version in ("1", "best"):
-        site("model", "delete", f"team/run@{version}")
+    site("model", "delete", "team/run@1")
     site("backup", "extract", "--model", "team/run@1", says="newest version of the folder 'step-1'")
 
 

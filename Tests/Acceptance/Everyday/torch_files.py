@@ -183,8 +183,8 @@ def test_a_damaged_version_with_other_cuts_does_not_stand_in_for_a_copy(world):
     push_as_0_2_0(site, "old", "1", files["w.pt"])
     push_and_damage(site, "new@1", files)
     site("model", "copy", "old@1", "new@1", status="failure", says="lacks some bytes")
-    site("model", "copy", "old@1", "new", says="new@2")
-    expect(site.pull("new") == files, "the pull gave other bytes")
+    site("model", "copy", "old@1", "new", says="new@1 stays the latest version")
+    expect(site.pull("new@2") == files, "the pull gave other bytes")
 
 
 def test_an_extract_does_not_claim_to_repair_a_version_with_other_cuts(world):

@@ -38,8 +38,8 @@ extension ClusterTests {
             }
             try await node.store.setAlias("prod", of: "m", to: "1")
             let deletion = try await node.store.deleteVersions(before: pushed[4], keeping: 2)
-            #expect(deletion?.versions == ["2"] && deletion?.bytes == 0)
-            #expect(try await node.store.models().map(\.version) == ["1", "3", "4", "5", "9"])
+            #expect(deletion?.versions == ["9", "2"] && deletion?.bytes == 0)
+            #expect(try await node.store.models().map(\.version) == ["1", "3", "4", "5"])
             #expect(try await node.store.status().nodes[0].usedBytes ?? 0 > pushed[0].bytes)
             await node.stop()
         }

@@ -116,12 +116,6 @@ extension Store {
                 + "this version back with: holdfast model delete \(newest.reference)")
     }
 
-    /// Brings one pushed version back, with a condition like `PushOptions.ifLatest`. That needs feature version 5.
-    package func undelete(_ version: ModelVersion, ifLatest: ModelAlias.Condition?) async throws(HoldfastError) {
-        let latest: String? = ifLatest.map { if case .names(let version) = $0 { version } else { "" } }
-        _ = try await change([version.version], of: version.name, to: .undeleted, if: latest.map { .latest($0) })
-    }
-
     /// Retires a version: `latest` leaves it, and never goes back to it. It stays listed and readable, and keeps its bytes and its
     /// aliases, until somebody deletes it.
     ///
@@ -158,10 +152,10 @@ extension Store {
         return try await router.call(SpaceRequests.cost, CostQuestion(groups: groups, isNow: isNow), deadline: deadline)
     }
 
-    /// - Parameter ifLatest: what `main` and `latest` name goes only if `latest` is still this version.
-    package func delete(
-        _ models: [ModelVersion], of name: String, now: Bool, force: Bool, ifLatest: String? = nil
-    ) async throws(HoldfastError) -> ModelDeletion {
+    /// Deletes these versions of a list.
+    package func delete(_ models: [ModelVersion], of name: String, now: Bool, force: Bool) async throws(HoldfastError)
+        -> ModelDeletion
+    {
         // The cluster checks each step. This check keeps the first steps from being done when a later one must fail.
         for model in models where !force {
             guard let ref = model.protectors.first else { continue }
@@ -173,7 +167,7 @@ extension Store {
         let heads = versions.count > Limits.deletionVersionsMax ? models.filter(\.isHead).map(\.version) : versions
         let (others, state) = (versions.filter { !heads.contains($0) }, now ? ModelRecord.State.freed : .deleted)
         var changed = try await change(others, of: name, to: state, force: force)
-        changed += try await change(heads, of: name, to: state, force: force, if: ifLatest.map { .latest($0) })
+        changed += try await change(heads, of: name, to: state, force: force)
         return ModelDeletion(
             name: name, versions: versions, aliases: models.flatMap(\.protectors), bytes: cost.bytes.first,
             freedAfterMilliseconds: now ? nil : (changed + models).compactMap(\.freedAfterMilliseconds).min(),
@@ -182,14 +176,12 @@ extension Store {
 
     /// Returns one version of each step.
     func change(
-        _ versions: [String], of name: String, to state: ModelRecord.State, force: Bool = false,
-        if condition: Deletion.Condition? = nil
+        _ versions: [String], of name: String, to state: ModelRecord.State, force: Bool = false
     ) async throws(HoldfastError) -> [ModelVersion] {
         var changed: [ModelVersion] = []
         for first in stride(from: 0, to: versions.count, by: Limits.deletionVersionsMax) {
             let step = Deletion(
-                name, Array(versions[first...].prefix(Limits.deletionVersionsMax)), to: state, isForced: force,
-                if: condition)
+                name, Array(versions[first...].prefix(Limits.deletionVersionsMax)), to: state, isForced: force)
             let outcome = try await router.command(.deletion(step), deadline: deadline)
             guard case .model(let model) = outcome else { throw HoldfastError.unexpected(outcome) }
             changed.append(ModelVersion(model))

@@ -74,7 +74,8 @@ extension Store {
                 .corrupted,
                 "\(twin.reference) lacks some bytes, and the source has its files in other chunks. Bring them in under "
                     + "another name. Then pull them, and push them as \(twin.reference).")
-        case .present, .added, nil: break
+        case .present, .added: break
+        case nil: if incoming.placement.origin.kind == .upstream { try await refuseToHide(by: target.name) }
         }
         do throws(HoldfastError) {
             let made = try await publish(incoming, as: target)
@@ -86,6 +87,17 @@ extension Store {
             else { throw error }
             return outcome
         }
+    }
+
+    /// S3, followers and the command line take the exact name first. So a stranger's model must not get a name that
+    /// they now take for a pushed one.
+    private func refuseToHide(by name: String) async throws(HoldfastError) {
+        let home = try await home(of: name)
+        guard home.wasPushed, !home.pushed.contains(name), try await models(named: name).isEmpty else { return }
+        throw HoldfastError(
+            .alreadyExists,
+            "Somebody has pushed \(name) in another letter case, and this version of an upstream would hide that model. "
+                + "Choose another name.")
     }
 
     /// What an import would answer. Nil if the name is free, or if only the cluster can tell.
