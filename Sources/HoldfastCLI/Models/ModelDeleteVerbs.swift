@@ -19,7 +19,7 @@ struct ModelDelete: AsyncParsableCommand {
 
     @OptionGroup
     var model: ModelArgument
-    @Flag(help: "Delete all versions of the model.")
+    @Flag(help: "Delete all versions of the model, and what gateways have cached of it.")
     var all = false
     @Flag(help: "Free the bytes at once. An undelete then needs another copy, such as a backup.")
     var now = false
@@ -152,6 +152,8 @@ struct DeletionDocument: Encodable {
     var secondSite: Bool
     /// Absent without a bucket.
     var bucket: Bool?
+    /// Absent unless cached files were freed.
+    var droppedCache: Bool?
 
     init(_ deletion: ModelDeletion) {
         name = deletion.name
@@ -161,12 +163,17 @@ struct DeletionDocument: Encodable {
         freedAfterMilliseconds = deletion.freedAfterMilliseconds
         secondSite = deletion.hasSecondSite
         bucket = deletion.hasBucket ? true : nil
+        droppedCache = deletion.hasDroppedCache ? true : nil
     }
 }
 
 extension ModelDeletion {
     /// Says what is deleted, how many bytes go and when, and where copies remain.
     func print() {
+        if hasDroppedCache {
+            StandardOutput.line("Freed the cached files of \(name). The next read fetches them again.")
+        }
+        guard !versions.isEmpty else { return }
         StandardOutput.line(
             "Deleted \(words(for: versions, of: name))\(freedAfterMilliseconds == nil ? " for good" : "").")
         for alias in aliases { StandardOutput.line("Deleted the alias \(name)@\(alias).") }

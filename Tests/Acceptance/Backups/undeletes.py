@@ -34,7 +34,7 @@ def test_from_the_nodes_and_from_a_backup(world: World) -> None:
     site("model", "delete", "m", "--all", "--now", "--force")
     chunk = site.nodes[0].directory / "chunks" / digest[:2] / digest[2:]
     eventually("the chunk was removed", lambda: not chunk.exists())
-    site("model", "undelete", "m@2", status=3, says="They are not in the nodes' disks.")
+    site("model", "undelete", "m@2", status=3, says="in the nodes' storage")
     site.adopt(place)
     site("model", "undelete", "m", says="The bytes of m@2 came from the backups in 'main'.")
     same(sorted(site.versions()), ["m@1", "m@2"], "the versions are")

@@ -6,6 +6,7 @@ import threading
 import pytest
 
 from harness.checks import expect, same
+from harness.folders import write_files
 from harness.places import Folder
 from harness.times import moment, now
 from harness.waits import eventually
@@ -52,9 +53,9 @@ def test_an_erased_version_comes_back_under_its_name_and_moves_no_ref(world, nam
     expect([site.pull(first), site.pull("m")] == [files[0], files[2]], "a name has other bytes")
     same([site.versions()[first][field] for field in ("publishedMilliseconds", "aliases")], [time, []], "it has")
     site("backup", "extract", "--model", second, "--as", first, status=2, says="exists with other content")
-    site("model", "push", fourth, __file__, "--keep", 3)
+    site("model", "push", fourth, write_files(world.path("model"), {"w": b"new"}), "--keep", 3)
     same(sorted(site.versions()), [second, third, fourth], "the versions are")
-    same(list(site.pull("m")), ["verbs.py"], "the latest version has")
+    same(site.pull("m"), {"w": b"new"}, "the latest version has")
 
 
 def test_extract_mends_a_version_that_lost_a_chunk(world):

@@ -7,7 +7,7 @@ internal import ReplicaCore
 public struct ModelDeletion: Sendable, Hashable {
     /// The model's name.
     public var name: String
-    /// The versions that are deleted.
+    /// The versions that are deleted. Empty if the model had only cached files.
     public var versions: [String]
     /// The aliases and tags that were deleted with them.
     public var aliases: [String]
@@ -19,6 +19,8 @@ public struct ModelDeletion: Sendable, Hashable {
     public var hasSecondSite = false
     /// Whether the cluster has a bucket. It keeps the bytes for a grace period; see `Store.checkBucket`.
     public var hasBucket = false
+    /// Whether the files that gateways had cached of the model are freed too. No undelete brings them back.
+    public var hasDroppedCache = false
 }
 
 extension Store {
@@ -28,7 +30,8 @@ extension Store {
     /// Up to 32 versions are deleted in one step. If a call for more of them fails, call it again.
     ///
     /// - Parameters:
-    ///   - all: must be true for a reference without a version, and false for any other.
+    ///   - all: must be true for a reference without a version, and false for any other. It also frees what gateways
+    ///     have cached of the model.
     ///   - now: frees the bytes at once, also of versions that were deleted before. Pulls of them may then fail.
     ///   - force: deletes the aliases and tags of these versions too.
     /// - Throws: `notFound`, or `preconditionFailed` if an alias or a tag names one of the versions.
@@ -43,8 +46,9 @@ extension Store {
                     + "for all its versions.")
         }
         let chosen = try await versions(deletedAs: reference, now: now)
+        var deletion = ModelDeletion(name: reference.name, versions: [], aliases: [])
         do throws(HoldfastError) {
-            return try await delete(chosen, of: reference.name, now: now, force: force)
+            if !chosen.isEmpty { deletion = try await delete(chosen, of: reference.name, now: now, force: force) }
         } catch {
             let isProtected = !force && chosen.contains { !$0.protectors.isEmpty }
             guard !isProtected, error.code != .permissionDenied else { throw error }
@@ -56,19 +60,28 @@ extension Store {
             if chosen.count > Limits.deletionVersionsMax { failure.message += " A part may be deleted already." }
             throw failure
         }
+        if all { deletion.hasDroppedCache = try await dropCached(reference) }
+        guard !chosen.isEmpty || deletion.hasDroppedCache else {
+            throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, reference.version))
+        }
+        return deletion
     }
 
-    /// The versions that `deleteModel` takes; one at least.
+    /// The versions that `deleteModel` takes.
     private func versions(deletedAs reference: ModelReference, now: Bool) async throws(HoldfastError) -> [ModelVersion]
     {
         let all = try await models(named: reference.name, includingDeleted: true)
         var chosen = all.filter { reference.version ?? $0.version == $0.version }
-        if chosen.isEmpty, reference.version != nil {
-            // Nothing is deleted under another spelling of the name.
-            chosen = [try await resolve(reference)].filter { $0.name == reference.name && !$0.isPartial }
-        }
-        guard !chosen.isEmpty else {
-            throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, all.isEmpty ? nil : reference.version))
+        if chosen.isEmpty, let word = reference.version {
+            do throws(HoldfastError) {
+                // Nothing is deleted under another spelling of the name.
+                chosen = [try await resolve(reference)].filter { $0.name == reference.name && !$0.isPartial }
+            } catch  where error.code == .notFound && Hex.isDigits(word, count: 40) {
+                throw HoldfastError(
+                    .notFound,
+                    "\(reference) is no version. If gateways have cached that commit, keep it out with: holdfast model "
+                        + "block \(reference)")
+            }
         }
         // Versions that were deleted before keep their own day.
         if !now, chosen.contains(where: { !$0.isDeleted }) { chosen.removeAll(where: \.isDeleted) }

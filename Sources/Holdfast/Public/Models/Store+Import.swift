@@ -53,12 +53,20 @@ extension Store {
 
     /// Lets `latest` name a version if its model has no `latest`. Returns whether it did.
     package func adoptLatest(_ version: ModelVersion) async throws(HoldfastError) -> Bool {
-        do throws(HoldfastError) {
-            try await setAlias(
-                RefTable.latest, of: version.name, to: version.version, if: .absent, allowIncomplete: true)
-            return true
-        } catch  where error.code == .preconditionFailed && error.details[Self.policyDetail] == nil {
-            return false
+        let deadline = deadline
+        var pause = RetryPause()
+        while true {
+            do throws(HoldfastError) {
+                try await setAlias(
+                    RefTable.latest, of: version.name, to: version.version, if: .absent, allowIncomplete: true)
+                return true
+            } catch {
+                if error.code == .preconditionFailed, error.details[Self.policyDetail] == nil { return false }
+                // The condition makes a repeat harmless.
+                guard error.code == .outcomeUnknown || error.code == .sessionExpired else { throw error }
+                await pause.wait(until: deadline)
+                guard NIODeadline.now() < deadline, !Task.isCancelled else { throw error }
+            }
         }
     }
 

@@ -16,7 +16,7 @@ public enum UndeleteSource: Sendable, Hashable, CustomStringConvertible {
     /// The place, for a sentence.
     public var description: String {
         switch self {
-        case .nodes: "the nodes' disks"
+        case .nodes: "the nodes' storage"
         case .otherSite: "the other site"
         case .bucket: "the bucket"
         case .backup(let repository): "the backups in '\(repository)'"
