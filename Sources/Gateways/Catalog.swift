@@ -8,8 +8,9 @@ internal import Synchronization
 /// 1. Every version that it gives out was just named by the cluster, to the caller's own store. What it remembers only
 ///    saves work, and gives no right.
 /// 2. A model that the caller may not read, a name that no model can have, and a missing model give the same answer.
-/// 3. It gives out no deleted version and no partial one.
-final class Catalog: Sendable {
+/// 3. It gives out no deleted version and no entry of the cache.
+/// 4. A stale catalog serves one request, which names content that cannot change.
+struct Catalog: Sendable {
     private struct Opened: Sendable {
         var model: Model
         var hubFiles: [HubSnapshot.File]
@@ -31,7 +32,13 @@ final class Catalog: Sendable {
         var standbyReads = 0
     }
 
-    private let state = Mutex(State())
+    private final class Shared: Sendable {
+        let state = Mutex(State())
+    }
+
+    /// Whether it takes the word of any node, because the cluster has no quorum.
+    private(set) var isStale = false
+    private let shared = Shared()
     /// How many versions are being opened.
     private let loads = Watched(0)
     private let acceptsStandby: Bool
@@ -58,8 +65,9 @@ final class Catalog: Sendable {
     func versions(of name: String, as caller: Store) async throws -> [ModelVersion] {
         guard Names.isModel(name) else { return [] }
         do {
-            return try await read(as: caller) { try await $0.models(named: name, consistency: $1) }
-                .filter { !$0.isPartial }
+            // This list passes over the files of the cache without reading each.
+            return try await read(as: caller) { try await $0.withListings(of: name, $1) }
+                .filter { !$0.isPartial && !$0.isDeleted }
         } catch let error as HoldfastError where error.code == .permissionDenied {
             return []
         }
@@ -67,17 +75,17 @@ final class Catalog: Sendable {
 
     /// The pushed version that a revision of the Hub means under exactly this name, if it needs no search.
     ///
-    /// It is the `Resolver`'s answer for most requests, without the list of all versions.
+    /// It is the answer of `History` for most requests, without the list of all versions.
     func pushedVersion(of name: String, knownAs revision: String, as caller: Store) async throws -> ModelVersion? {
-        if let known = state.withLock({ $0.commits[ModelReference(name: name, version: revision)] }),
+        if let known = shared.state.withLock({ $0.commits[ModelReference(name: name, version: revision)] }),
             let found = try await version(of: name, known, as: caller), found.name == name, found.commit == revision
         {
             return found
         }
         guard !Self.isCommit(revision.lowercased()) else { return nil }
-        var found = try await version(of: name, revision, as: caller)
-        if found == nil, revision == Resolver.main { found = try await version(of: name, nil, as: caller) }
-        guard let found, found.name == name, found.fetchedCommit == nil else { return nil }
+        guard let found = try await version(of: name, revision, as: caller), found.name == name, !found.isFetched else {
+            return nil
+        }
         remember(found)
         return found
     }
@@ -119,15 +127,15 @@ final class Catalog: Sendable {
 
     /// Lets `pushedVersion` find a version by its commit ID.
     func remember(_ version: ModelVersion) {
-        guard version.fetchedCommit == nil else { return }
-        state.withLock { state in
+        guard !version.isFetched else { return }
+        shared.state.withLock { state in
             if state.commits.count >= Limits.knownCommitsMax { state.commits.removeAll() }
             state.commits[ModelReference(name: version.name, version: version.commit)] = version.version
         }
     }
 
     /// How often `read` has taken the word of a node that may be behind.
-    var standbyReads: Int { state.withLock { $0.standbyReads } }
+    var standbyReads: Int { shared.state.withLock { $0.standbyReads } }
 
     /// Whether the primary answers now. It may already answer the reads that `read` means for a standby.
     func reachesPrimary(for name: String, as caller: Store) async throws -> Bool {
@@ -139,6 +147,25 @@ final class Catalog: Sendable {
         }
     }
 
+    /// Without a quorum, what `find` gives with a stale catalog. It must give nil unless the request names content that
+    /// cannot change: a version by its own name, a full commit ID, or a digest. Keeps (4).
+    ///
+    /// - Returns: nil if there is a quorum, or if `find` fails. The ordinary way then gives the answer or the reason.
+    func withoutQuorum<Value>(for name: String, as caller: Store, _ find: (Catalog) async throws -> Value?) async
+        -> Value?
+    {
+        guard Names.isModel(name), shared.state.withLock({ .now >= $0.standbyUntil }) else { return nil }
+        do {
+            _ = try await caller.withTimeout(milliseconds: Limits.quorumMilliseconds).home(of: name)
+            return nil
+        } catch {
+            guard [.unavailable, .deadlineExceeded].contains(error.code) else { return nil }
+        }
+        var stale = self
+        stale.isStale = true
+        return try? await find(stale)
+    }
+
     /// Reads what is newest. A standby cannot know that, and answers with what it has.
     ///
     /// The standby is asked for a revision, not for a stale read. A site that was replaced refuses that, so it does not
@@ -147,16 +174,17 @@ final class Catalog: Sendable {
         let start = ContinuousClock.now
         let brief = caller.withTimeout(milliseconds: Limits.readAttemptMilliseconds)
         func askStandby() async throws -> Value {
-            state.withLock { $0.standbyReads += 1 }
+            shared.state.withLock { $0.standbyReads += 1 }
             return try await ask(brief, .atLeast(0))
         }
+        if isStale { return try await ask(brief, .atLeast(0)) }
         do {
-            if state.withLock({ start < $0.standbyUntil }) { return try await askStandby() }
+            if shared.state.withLock({ start < $0.standbyUntil }) { return try await askStandby() }
             return try await ask(brief, .linearizable)
         } catch let error as HoldfastError where error.code == .fenced && acceptsStandby {
             // A node says so at once. A client first tries the primary, which is too slow to do for each request.
             if ContinuousClock.now - start > .milliseconds(Limits.readAttemptMilliseconds / 2) {
-                state.withLock { $0.standbyUntil = .now + Limits.standbyTime }
+                shared.state.withLock { $0.standbyUntil = .now + Limits.standbyTime }
             }
             return try await askStandby()
         } catch let error as HoldfastError where [.unavailable, .overloaded, .deadlineExceeded].contains(error.code) {
@@ -187,7 +215,7 @@ final class Catalog: Sendable {
             do {
                 return try await loading.value
             } catch {
-                state.withLock { $0.entries.removeAll { $0.loading == loading } }
+                shared.state.withLock { $0.entries.removeAll { $0.loading == loading } }
                 let refusal = Refusal(reading: error)
                 // The token of another caller may have ended during its load.
                 if isOwn || refusal.status.code >= 500 { throw refusal }
@@ -196,7 +224,7 @@ final class Catalog: Sendable {
     }
 
     private func load(_ version: ModelVersion, as caller: Store) -> (loading: Task<Opened, any Error>, isOwn: Bool) {
-        state.withLock { state in
+        shared.state.withLock { state in
             if let index = state.entries.lastIndex(where: {
                 $0.root == version.root && $0.reference == version.reference
             }) {
@@ -230,9 +258,9 @@ final class Catalog: Sendable {
 }
 
 extension ModelVersion {
-    /// The ID by which Hub clients know it. A fetched version keeps the upstream's ID, so that pins hold.
-    var commit: String { fetchedCommit ?? String(root.prefix(40)) }
-
-    /// The name of the tag that it is: its own, unless the tag has moved.
-    var tag: String { resolvable.tag ?? version }
+    /// The ID by which Hub clients know it. A whole commit of the upstream keeps its ID, so that pins hold. Only such a
+    /// version is named after its commit.
+    var commit: String {
+        fetchedCommit.flatMap { version.hasPrefix($0) ? $0 : nil } ?? String(root.prefix(40))
+    }
 }

@@ -10,7 +10,8 @@ public import Logging
 /// ```
 ///
 /// A request needs a Holdfast token, and has that token's rights. Credentials for other services are ignored. One gateway
-/// answers many requests at the same time, from any task. Browsers find a read-only console at `/console`.
+/// answers many requests at the same time, from any task. Browsers find a read-only console at `/console`, and
+/// Prometheus its metrics at `/metrics`.
 public struct Gateway: Sendable {
     /// How a gateway works.
     public struct Options: Sendable {
@@ -36,6 +37,7 @@ public struct Gateway: Sendable {
     private let opened: NamePatterns
     private let isOnLoopback: Bool
     private let logger: Logger
+    private let metrics = GatewayMetrics()
     private let hub: HubDoor
     private let s3: S3Door
     private let oci: OCIDoor
@@ -49,7 +51,8 @@ public struct Gateway: Sendable {
         hub = HubDoor(
             catalog: catalog, uploads: HubUploads(directory: directory, logger: logger),
             pullThrough: PullThrough(
-                store: store, upstream: options.upstream, directory: directory, catalog: catalog, logger: logger),
+                store: store, upstream: options.upstream, directory: directory, catalog: catalog, metrics: metrics,
+                logger: logger),
             dataSets: options.upstream.map { DataSets(upstream: $0.anonymous, catalog: catalog) })
         s3 = S3Door(catalog: catalog)
         oci = OCIDoor(catalog: catalog)
@@ -65,12 +68,13 @@ public struct Gateway: Sendable {
         } catch {
             return Refusal(error).hubResponse
         }
-        if ConsoleDoor.takes(visit) { return await console.answer(visit) }
+        if visit.path == ["metrics"] { return await metrics.answer(visit, upstream: hub.pullThrough.upstream) }
+        if ConsoleDoor.takes(visit) { return metrics.counting(await console.answer(visit), at: "console") }
         // A model may be called `models` or `v2`, so its downloads are picked out first.
         if HubAddress(download: visit.path) == nil {
-            if S3Door.takes(visit) { return await s3.answer(visit) }
-            if OCIDoor.takes(visit) { return await oci.answer(visit) }
+            if S3Door.takes(visit) { return metrics.counting(await s3.answer(visit), at: "s3") }
+            if OCIDoor.takes(visit) { return metrics.counting(await oci.answer(visit), at: "oci") }
         }
-        return await hub.answer(visit)
+        return metrics.counting(await hub.answer(visit), at: "hub")
     }
 }

@@ -2,68 +2,57 @@ internal import Primitives
 internal import Holdfast
 internal import NIOHTTP1
 
-/// What a name means to one caller, with the versions from which the `Resolver` finds the meaning of its revisions.
+/// What a name means to one caller: a model with its versions and refs, and what the cluster knows of the upstream's.
 struct History: Sendable {
-    /// `Resolver.Meaning` with its versions.
-    enum Meaning {
-        case version(ModelVersion)
-        case upstream(kept: [ModelVersion])
-        case empty, nothing
+    /// The model that keeps what was fetched under the name, or that would keep it.
+    struct Mirror: Sendable {
+        let name: String
+        let state: MirrorState
+        /// Its imported versions.
+        let imports: [ModelVersion]
+
+        var record: MirrorRecord { state.record }
     }
 
     /// The name as the caller has spelt it.
     let asked: String
     let home: ModelHome
-    /// False if `home` comes from a standby, which may not know of a recent push.
+    /// False if `home` comes from a standby or from a node without a quorum, which may not know of a recent push.
     let isCurrent: Bool
     /// The model that has the versions, or that would get them.
     let name: String
-    /// Its whole versions and listings, also the deleted ones.
-    var versions: [ModelVersion]
+    /// Its versions that are not deleted.
+    var visible: [ModelVersion] = []
     var wasPushed: Bool
-    /// What was fetched under another spelling of a name that was pushed. Only its commit ID reaches it.
-    var pins: [ModelVersion] = []
+    /// Nil for a name that was pushed and never fetched.
+    var mirror: Mirror?
 
-    /// The versions that a caller can read.
-    var visible: [ModelVersion] { versions.filter { !$0.isDeleted && !$0.isPartial } }
-
-    func meaning(of revision: String) -> Meaning {
-        switch Resolver.meaning(of: revision, among: versions.map(\.resolvable), wasPushed: wasPushed) {
-        case .version(let index): return .version(versions[index])
-        case .upstream(let kept): return .upstream(kept: kept.map { versions[$0] })
-        case .empty: return .empty
-        case .nothing:
-            guard Catalog.isCommit(Resolver.word(of: revision)),
-                case .version(let index) = Resolver.meaning(
-                    of: revision, among: pins.map(\.resolvable), wasPushed: true)
-            else { return .nothing }
-            return .version(pins[index])
+    /// The version that a revision of the Hub means among the model's own names, refs and commit IDs.
+    func version(at revision: String) -> ModelVersion? {
+        let (word, spelling) = (Resolver.word(of: revision), Resolver.spelling(of: revision))
+        let (mayBeTag, mayBeBranch) = (
+            !spelling.hasPrefix(Resolver.branchPrefix), !spelling.hasPrefix(Resolver.tagPrefix)
+        )
+        if Catalog.isCommit(word), let found = version(withID: word) { return found }
+        for name in [revision, word] {
+            let named = visible.first {
+                mayBeTag && ($0.version == name || $0.tags.contains(name)) || mayBeBranch && $0.aliases.contains(name)
+            }
+            if let named { return named }
         }
+        if mayBeBranch, word == "latest" || word == Resolver.main { return visible.first(where: \.isLatest) }
+        // Only the upstream knows whether these digits are one of its branches or tags.
+        guard wasPushed, revision == word, (7..<40).contains(word.utf8.count) else { return nil }
+        return version(withID: word.lowercased())
     }
 
-    /// Whether the cluster has all files of this fetched version's commit.
-    func hasWhole(_ version: ModelVersion) -> Bool {
-        versions.contains { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == version.fetchedCommit }
+    /// Nil if the digits begin the IDs of different files.
+    private func version(withID digits: String) -> ModelVersion? {
+        let found = visible.filter { $0.commit.hasPrefix(digits) || $0.root.hasPrefix(digits) }
+        return Set(found.map(\.root)).count == 1 ? found.last : nil
     }
 
-    /// What a revision names at the upstream now.
-    func sighting(at revision: String, in upstream: Upstream, _ catalog: Catalog, _ store: Store) async throws
-        -> Sighting
-    {
-        let name = try await upstreamName(at: upstream, catalog, store)
-        let commit = try await upstream.commit(of: name, at: revision)
-        // A redirect must not take a name of ours either.
-        if commit.name != name { try await upstream.requireForeign(commit.name, to: store, ifHidden: true) }
-        if let own = versions.ownName, ![name, commit.name].contains(where: { $0.lowercased() == own.lowercased() }) {
-            throw HoldfastError(
-                .preconditionFailed,
-                "\(name) was another name of \(own), and now means \(commit.name) at the upstream. To fetch that model, "
-                    + "import it under another name with --as.")
-        }
-        return Sighting(commit: commit, revision: revision, askedAt: home.revision)
-    }
-
-    /// Throws if a standby has answered. Somebody may have pushed the name, so it must not go upstream.
+    /// Throws if the answer may be old. Somebody may have pushed the name, so it must not go upstream.
     func requireCurrent() throws {
         guard !isCurrent else { return }
         throw HoldfastError(
@@ -75,7 +64,14 @@ struct History: Sendable {
     /// Every request for a model gets its name here, so this throws for a name that must not go upstream.
     func upstreamName(at upstream: Upstream, _ catalog: Catalog, _ store: Store) async throws -> String {
         try requireCurrent()
-        var name = versions.ownName ?? asked
+        guard !wasPushed else {
+            throw HoldfastError(
+                .preconditionFailed,
+                "Somebody has pushed \(home.pushed.first ?? asked), so it is not fetched. To push the upstream's files "
+                    + "as a new version, import them with: --as \(home.pushed.first ?? asked)")
+        }
+        try mirror?.record.requireUnblocked(of: asked)
+        var name = mirror?.record.upstreamName ?? asked
         if name.lowercased() != asked.lowercased(), try await catalog.home(of: name, as: store)?.wasPushed != false {
             name = asked
         }
@@ -84,13 +80,15 @@ struct History: Sendable {
     }
 }
 
-extension [ModelVersion] {
-    /// What the upstream has last called the model of these versions. That outlasts their deletion, because another name
-    /// may still point here.
-    var ownName: String? {
-        let named = filter { $0.fetched?.upstreamName != nil }.sorted { $0.revision < $1.revision }
-        // A commit from a backup knows an older name than a listing does.
-        return (named.last(where: \.isPartial) ?? named.last)?.fetched?.upstreamName
+extension MirrorRecord {
+    /// Throws if the operator has blocked the model, or this commit of it.
+    func requireUnblocked(_ commit: String? = nil, of name: String) throws(HoldfastError) {
+        guard isBlocked(commit) else { return }
+        let what = isBlocked() ? name : "\(name)@\(commit ?? "")"
+        throw HoldfastError(
+            .permissionDenied,
+            "An operator has blocked \(what), so it is neither fetched nor served. To end that, type: holdfast model "
+                + "unblock \(what)")
     }
 }
 
@@ -111,59 +109,66 @@ extension Catalog {
         }
     }
 
-    /// All whole versions and listings that a model ever had.
-    func everyVersion(of name: String, as caller: Store) async throws -> [ModelVersion] {
-        try await read(as: caller) {
-            try await $0.everyVersion(of: name, partialPrefix: FetchedVersion.listingPrefix, consistency: $1)
-        }
-    }
-
     /// All that has happened to a model.
     func log(of name: String, as caller: Store) async throws -> [ModelEvent] {
         try await read(as: caller) { try await $0.log(of: name, consistency: $1) }
     }
 
-    /// Whether `main` has certainly never had a commit, if its meaning is `empty`.
-    func vouchesForEmptyMain(of history: History, as caller: Store) async throws -> Bool {
-        guard let first = history.versions.filter({ !$0.resolvable.hasParent }).max(by: { $0.revision < $1.revision })
-        else { return false }
-        // Another branch may have begun earlier, and a `main` may have come and gone between the two.
-        let begun = history.visible.map(\.revision).reduce(first.revision, min)
-        // A standby may not have heard of a commit to `main`, and a failover or a restore may have lost it.
-        guard history.isCurrent, history.home.isLeapDue != true, history.home.leap ?? 0 <= begun else { return false }
-        // `main` may have been an alias of another branch's commit. A backup or a bucket brings a commit back without
-        // its branch, and does not tell what `main` was.
-        let events = try await log(of: history.name, as: caller).filter { $0.revision >= begun }
-        let aliases = events.compactMap(\.alias)
-        let ofMain = Set<String?>(history.versions.filter { $0.resolvable.ref == nil }.map(\.version))
-        return !aliases.contains(Resolver.main) && !events.contains { ofMain.contains($0.version) }
-            && aliases.contains { Resolver.branchPrefix + $0 == first.resolvable.ref }
-    }
-
     /// Nil as for `home(of:as:)`. Throws a 409 for a name that could mean several models.
-    ///
-    /// - Parameter forFetching: throws if the cluster is too old to keep fetched files.
-    func history(of asked: String, as caller: Store, forFetching: Bool = false) async throws -> History? {
+    func history(of asked: String, as caller: Store) async throws -> History? {
         guard let (home, isCurrent) = try await find(asked, as: caller) else { return nil }
         if home.pushed.count > 1 { throw Refusal.ambiguous(asked, home) }
         let name = (home.wasPushed ? home.name : home.fetched) ?? asked
-        var history = History(
-            asked: asked, home: home, isCurrent: isCurrent, name: name, versions: [], wasPushed: home.wasPushed)
+        var history = History(asked: asked, home: home, isCurrent: isCurrent, name: name, wasPushed: home.wasPushed)
+        if home.name != nil || !home.wasPushed { history.visible = try await versions(of: name, as: caller) }
+        // A push under one name of a fetched model does not change what its other name means.
+        if name.lowercased() != asked.lowercased() { history.visible.removeAll { !$0.isFetched } }
+        if history.visible.contains(where: { !$0.isFetched }) { history.wasPushed = true }
+        guard let fetched = home.wasPushed ? home.fetched : name else { return history }
         do {
-            if home.name != nil || !home.wasPushed { history.versions = try await everyVersion(of: name, as: caller) }
-            if home.wasPushed, let fetched = home.fetched, fetched != home.name {
-                history.pins = try await everyVersion(of: fetched, as: caller).filter { $0.fetchedCommit != nil }
-            }
-        } catch let error as HoldfastError where error.code == .incompatible && (!forFetching || home.wasPushed) {
-            // A cluster with members of an older release has fetched nothing.
-            history.versions = try await versions(of: name, as: caller)
+            history.mirror = History.Mirror(
+                name: fetched, state: try await FetchedModel(name: fetched, store: caller, catalog: self).state(),
+                imports: (fetched == name ? history.visible : try await versions(of: fetched, as: caller))
+                    .filter(\.isFetched))
         } catch let error as HoldfastError where error.code == .permissionDenied {
             return nil
         }
-        // A push under one name of a fetched model does not change what its other name means.
-        if name.lowercased() != asked.lowercased() { history.versions.removeAll { $0.fetchedCommit == nil } }
-        if history.versions.contains(where: { $0.fetchedCommit == nil }) { history.wasPushed = true }
         return history
+    }
+
+    /// What `History.version(at:)` finds, unless the upstream decides.
+    ///
+    /// In release 0.3.0, a read made a whole commit a version and `latest`. That is no choice of anybody, so `main` of
+    /// such a model follows the upstream until somebody sets `latest`.
+    func ownVersion(at revision: String, in history: History, as caller: Store) async throws -> ModelVersion? {
+        guard let found = history.version(at: revision) else { return nil }
+        guard !history.wasPushed, found.recordedOrigin == nil, Resolver.spelling(of: revision) == Resolver.main,
+            !(found.aliases + found.tags).contains(Resolver.main)
+        else { return found }
+        let isChosen = try await log(of: history.name, as: caller).contains {
+            $0.alias == "latest" && $0.version == found.version && $0.cause == .command
+        }
+        return isChosen ? found : nil
+    }
+
+    /// Whether the model has begun on another branch, and `main` has certainly had no commit since. A `main` that was
+    /// deleted is not empty: a client would take a download of no files for a success.
+    func hasEmptyMain(_ history: History, as caller: Store) async throws -> Bool {
+        // A standby may not have heard of a commit to `main`, and a failover or a restore may have lost it.
+        guard history.wasPushed, history.isCurrent, history.home.isLeapDue != true,
+            let oldest = history.visible.map(\.revision).min()
+        else { return false }
+        let events = try await log(of: history.name, as: caller)
+        guard let first = events.first(where: { $0.kind == .published && $0.model?.origin.parent?.isEmpty != false })
+        else { return false }
+        // Another branch may have begun earlier, and a `main` may have come and gone between the two.
+        let begun = min(first.revision, oldest)
+        let since = events.filter { $0.revision >= begun }
+        // A backup or a bucket brings a commit back without its branch, and does not tell what `main` was.
+        return history.home.leap ?? 0 <= begun && first.model?.origin.isBroughtIn == false
+            && since.contains { $0.alias != nil && $0.version == first.version }
+            && !since.contains { $0.alias == Resolver.main || $0.alias == "latest" }
+            && since.compactMap(\.model).allSatisfy { $0.origin.kind == .branch }
     }
 }
 

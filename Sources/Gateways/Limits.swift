@@ -6,8 +6,10 @@ enum Limits {
     static let callMilliseconds = 8_000
     /// One step of a push. A node with a full cache makes a chunk wait for longer than another call may take.
     static let pushMilliseconds = 30_000
-    /// A read has two attempts in that time. The second one can go to a standby.
-    static let readAttemptMilliseconds = callMilliseconds / 2
+    /// A read of what cannot change waits so long for a quorum, and then takes the word of any node.
+    static let quorumMilliseconds = 1_000
+    /// A read has two attempts in the rest of the time. The second one can go to a standby.
+    static let readAttemptMilliseconds = (callMilliseconds - quorumMilliseconds) / 2
     /// For so long a standby answers alone, after its primary has been silent.
     static let standbyTime = Duration.seconds(10)
 

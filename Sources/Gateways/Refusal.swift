@@ -11,8 +11,6 @@ struct Refusal: Error {
     var headers: HTTPHeaders
     /// Whether the cause is that the cluster has lost bytes of a version.
     var isLoss = false
-    /// True if the upstream is up: it was busy or refused, or it named a commit that the gateway could not store.
-    var hasUpstreamAnswered = false
 
     /// The message may have a client's line breaks, and an embedder's log may not escape them.
     var loggedMessage: String { message.percentEncoded(keeping: " !\"#$&'()*+,/:;=?@[]") }

@@ -45,15 +45,14 @@ extension HubDoor {
             main = .failure(refusal)
         }
         return try await visit.inTime {
-            guard let own = try await catalog.history(of: name, as: caller) else { throw Refusal.noModel(name) }
-            let shared = try await pullThrough.sharedHistory(for: own)
-            let (history, reader) = shared.map { ($0, pullThrough.store) } ?? (own, caller)
-            if history.versions.allSatisfy(\.isDeleted) { _ = try main.get() }
-            let theirs = try await pullThrough.refs(
-                in: history, withPullRequests: visit.query.isOn("include_prs"))
+            guard let history = try await catalog.history(of: name, as: caller) else { throw Refusal.noModel(name) }
+            let isMirrored = !history.wasPushed && history.home.fetched != nil
+            if history.visible.isEmpty, !isMirrored { _ = try main.get() }
+            let theirs = try await pullThrough.refs(in: history, withPullRequests: visit.query.isOn("include_prs"))
             let empty = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
-            let kept = theirs == nil ? try await pullThrough.keptRefs(in: history, for: reader) : []
-            return try .json(HubRefs(main: try? main.get(), history, empty: empty, upstream: theirs, kept: kept))
+            let kept = theirs == nil ? try await pullThrough.keptRefs(in: history, for: caller) : []
+            return try .json(
+                HubRefs(main: try? main.get(), history, empty: empty, upstream: theirs, kept: kept))
         }
     }
 
@@ -93,7 +92,7 @@ extension HubDoor {
                 (snapshot.commit, snapshot.milliseconds) = (version.commit, version.publishedMilliseconds)
             }
             if Self.isMain(named), isFull || !tags.isEmpty, let caller = readers[version.name] {
-                snapshot = try await self.snapshot(of: version.name, at: version.version, visit, as: caller)
+                snapshot = try await visit.inTime { try await catalog.snapshot(of: version, as: caller) }
                 // A filter must not leave out a model only because its card is late.
                 snapshot.card =
                     tags.isEmpty
@@ -121,7 +120,7 @@ extension HubDoor {
         let name = named.version.name.lowercased()
         let start = query["author"].flatMap { $0.isEmpty ? nil : $0.lowercased() + "/" } ?? ""
         return !query.isOn("gated")
-            && (isMain(named) || named.version.resolvable.ref != nil && !named.version.isFetched)
+            && (isMain(named) || named.version.origin.kind == .branch)
             && name.hasPrefix(start)
             && (query["search"] ?? "").lowercased().split(separator: " ").allSatisfy { name.contains($0) }
     }

@@ -4,11 +4,11 @@ internal import Logging
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The Hugging Face Hub. A repository is a model, its branches are aliases, and its tags are versions.
+/// The Hugging Face Hub. A repository is a model, its branches are aliases, and its tags are tags and the names of versions.
 ///
 /// This type answers the reads, and passes the rest to `HubUploads`.
 struct HubDoor: Sendable {
-    let catalog: Catalog
+    var catalog: Catalog
     let uploads: HubUploads
     let pullThrough: PullThrough
     /// Nil without an upstream.
@@ -21,16 +21,12 @@ struct HubDoor: Sendable {
     func answer(_ visit: Visit) async -> WebResponse {
         do {
             if let response = try await dataSets?.answer(visit) { return response }
-            if let address = HubAddress(download: visit.path) { return try await download(address, visit) }
-            let written = try await uploads.answer(visit) { revision, author in
-                if let history = try await catalog.history(of: author.name, as: author.store) {
-                    try await pullThrough.awaitAnswer(
-                        at: Resolver.spelling(of: revision), in: history, for: author.store)
-                }
-                _ = try await snapshot(of: author.name, at: revision, visit.renewed(), as: author.store)
+            if let address = HubAddress(download: visit.path) {
+                return try await door(for: address, visit).download(address, visit)
             }
-            if let written { return written }
-            return try await read(visit)
+            if let written = try await uploads.answer(visit) { return written }
+            guard let address = HubAddress(api: visit.path) else { return try await read(visit) }
+            return try await door(for: address, visit).read(visit)
         } catch {
             var refusal = Refusal(error)
             // Hub clients send an ID with each request, and show the one of the answer in their errors.
@@ -43,6 +39,25 @@ struct HubDoor: Sendable {
                     "status": "\(refusal.status.code)", "reason": "\(refusal.loggedMessage)", "request": "\(id)",
                 ])
             return refusal.hubResponse
+        }
+    }
+
+    /// This door, or one with a stale catalog if the cluster has no quorum and the address names what cannot change.
+    private func door(for address: HubAddress, _ visit: Visit) async throws -> HubDoor {
+        let word = Resolver.word(of: address.revision)
+        guard word != Resolver.main, address.rest.first != "auth-check" else { return self }
+        return try await visit.inTime {
+            let asking = try await Caller(of: visit)
+            let stale: HubDoor? = await catalog.withoutQuorum(for: address.name, as: asking.lister) { stale in
+                var door = self
+                door.catalog = stale
+                let caller = try await asking.reader(of: address.name, in: stale)
+                let found = try await door.snapshot(of: address.name, at: address.revision, visit, as: caller)
+                return word == found.commit && found.version?.aliases.contains(word) != true
+                    || word == found.version?.version
+                    ? door : nil
+            }
+            return stale ?? self
         }
     }
 
@@ -157,6 +172,7 @@ struct HubDoor: Sendable {
             uploads.premises.noteStandby(
                 answering: found.commit, for: Branch.ID(token: token.id, model: name.lowercased(), branch: word))
         }
+        if catalog.isStale { found.mayBeFromStandby = true }
         return found
     }
 
@@ -171,61 +187,57 @@ struct HubDoor: Sendable {
             // A repository that the caller has just made stores nothing, and is not the upstream's.
             let made = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
             let isNew = made.contains(Resolver.main)
-            guard
-                let history = try await catalog.history(
-                    of: name, as: caller, forFetching: !isNew && pullThrough.upstream != nil)
-            else { throw Refusal.noModel(name) }
-            func find(in history: History, as reader: Store) async throws -> HubSnapshot {
-                if let found = try await snapshot(
-                    at: revision, in: history, fetches: !isNew, headBy: headBy, as: reader)
-                {
-                    return found
-                }
-                if made.contains(word) || !made.isEmpty && word == HubUploads.emptyCommit { return .empty }
-                let isThere =
-                    history.wasPushed ? word != Resolver.main && !history.visible.isEmpty : history.home.fetched != nil
-                throw isNew || isThere ? Refusal.noRevision(revision, of: name) : Refusal.noModel(name)
+            var known = try await catalog.history(of: name, as: caller)
+            if known == nil, !catalog.isStale, pullThrough.upstream?.isPublic == true {
+                try await pullThrough.openIfPublic(name)
+                known = try await catalog.history(of: name, as: caller)
             }
-            if let shared = try await pullThrough.sharedHistory(for: history) {
-                return try await find(in: shared, as: pullThrough.store)
+            guard let history = known else { throw Refusal.noModel(name) }
+            if let found = try await snapshot(at: revision, in: history, fetches: !isNew, headBy: headBy, as: caller) {
+                return found
             }
-            do {
-                return try await find(in: history, as: caller)
-            } catch {
-                // Another reader may have begun the model under another name meanwhile.
-                guard let shared = try await pullThrough.sharedHistory(for: history) else { throw error }
-                return try await find(in: shared, as: pullThrough.store)
+            if made.contains(word) || !made.isEmpty && word == HubUploads.emptyCommit { return .empty }
+            // A client goes on with the commit ID that an empty `main` has given it.
+            if [Resolver.main, HubUploads.emptyCommit].contains(Resolver.spelling(of: revision)),
+                history.version(at: Resolver.main) == nil, try await catalog.hasEmptyMain(history, as: caller)
+            {
+                return .empty
             }
+            let isThere =
+                history.wasPushed ? word != Resolver.main && !history.visible.isEmpty : history.home.fetched != nil
+            throw isNew || isThere ? Refusal.noRevision(revision, of: name) : Refusal.noModel(name)
         }
     }
 
-    /// Nil if the model has no such revision.
+    /// A commit ID of the upstream holds even after somebody has pushed the name. Then come the model's own names and
+    /// refs, and then the upstream's. Nil if the model has no such revision.
     private func snapshot(
         at revision: String, in history: History, fetches: Bool, headBy: NIODeadline, as caller: Store
-    )
-        async throws -> HubSnapshot?
-    {
-        var found: ModelVersion?
-        // A client goes on with the commit ID that an empty `main` has given it.
-        var meaning = history.meaning(of: revision)
-        if revision == HubUploads.emptyCommit, case .empty = history.meaning(of: Resolver.main) { meaning = .empty }
-        switch meaning {
-        case .version(let version): found = version
-        case .upstream(let kept) where fetches:
-            found = try await pullThrough.version(
-                at: Resolver.spelling(of: revision), kept: kept, in: history, for: caller)
-        case .empty: return try await catalog.vouchesForEmptyMain(of: history, as: caller) ? .empty : nil
-        case .upstream, .nothing: break
+    ) async throws -> HubSnapshot? {
+        let spelling = Resolver.spelling(of: revision)
+        var held: PullThrough.Held?
+        if Catalog.isCommit(spelling), let mirror = history.mirror {
+            held = try await FetchedModel(mirror, store: caller, catalog: catalog).holder(of: spelling).map {
+                ($0, history)
+            }
         }
-        guard let found else { return nil }
+        if held == nil {
+            held = try await catalog.ownVersion(at: revision, in: history, as: caller).map { ($0, history) }
+        }
+        if held == nil, fetches { held = try await pullThrough.commit(at: spelling, in: history, catalog, for: caller) }
+        guard let (found, history) = held else { return nil }
+        var snapshot: HubSnapshot
+        let record = found.fetchedCommit == nil ? nil : history.mirror?.record
+        try record?.requireUnblocked(found.fetchedCommit, of: history.asked)
         if found.isPartial {
-            return try await pullThrough.snapshot(of: found, in: history, for: caller, headBy: headBy)
+            snapshot = try await pullThrough.snapshot(of: found, in: history, catalog, for: caller, headBy: headBy)
+        } else {
+            catalog.remember(found)
+            snapshot = try await catalog.snapshot(of: found, as: caller)
+            // Clients look for the files under the commit that they have asked for.
+            if Catalog.isCommit(spelling) { snapshot.commit = spelling }
         }
-        catalog.remember(found)
-        var snapshot = try await catalog.snapshot(of: found, as: caller)
-        // Clients look for the files under the commit that they have asked for.
-        if case let word = Resolver.word(of: revision), Catalog.isCommit(word) { snapshot.commit = word }
-        snapshot.card = ModelCard(of: found.fetchedCommit, among: history.versions) ?? snapshot.card
+        if let card = record?.card, !card.isEmpty { snapshot.card = ModelCard(labels: card) }
         return snapshot
     }
 
@@ -239,7 +251,7 @@ struct HubDoor: Sendable {
     }
 
     func card(of snapshot: HubSnapshot) async throws -> ModelCard {
-        // More files of a fetched commit may come.
+        // More files of a fetched commit may come, and the upstream may change its word.
         guard let version = snapshot.version, !version.isFetched else { return try await ModelCard(of: snapshot) }
         let job = try cards.job("\(version.name) \(version.root) \(version.revision)") { outcome in
             if case .success = outcome { Limits.cardTime } else { .zero }

@@ -7,7 +7,7 @@ struct ModelCard: Sendable, Equatable {
     var library: String?
     var tags: [String] = []
 
-    /// The tags of a listing stand in so many labels, with commas between them.
+    /// The tags stand in so many labels, with commas between them.
     private static let tagLabels = (1...8).map { "hf-tags-\($0)" }
     /// The fields of the front matter that become tags, each with its prefix.
     private static let tagFields: KeyValuePairs = [
@@ -22,14 +22,7 @@ extension ModelCard {
         self.init(task: labels["hf-task"], library: labels["hf-library"], tags: tags.map(String.init))
     }
 
-    /// Reads the card from the newest listing of a fetched commit; nil if there is none.
-    init?(of commit: String?, among versions: [ModelVersion]) {
-        let listings = versions.filter { $0.fetched?.revision != nil && $0.fetchedCommit == commit }
-        guard let newest = listings.max(by: { $0.revision < $1.revision }) else { return nil }
-        self.init(labels: newest.labels)
-    }
-
-    /// The labels of a listing. Values that do not fit a label are left out.
+    /// The card as `MirrorRecord.card` keeps it. Values that do not fit a label are left out.
     var labels: [String: String] {
         func fits(_ text: String) -> Bool {
             text.utf8.count <= Limits.labelBytesMax && text.utf8.allSatisfy { $0 >= 32 }
@@ -47,8 +40,10 @@ extension ModelCard {
         return labels.filter { fits($1) }
     }
 
-    /// The labels of a whole version, which its copies keep. The tags would leave too few labels for users.
-    var lastingLabels: [String: String] { ModelCard(task: task, library: library).labels }
+    /// The labels of an imported version, which its copies keep. The tags would leave too few labels for users.
+    func labels(importing commit: String) -> [String: String] {
+        ModelCard(task: task, library: library).labels.merging(["hf-commit": commit]) { $1 }
+    }
 
     /// The card of a snapshot: the upstream's word, or else the front matter of `README.md`, or else `config.json`.
     init(of snapshot: HubSnapshot) async throws {

@@ -3,14 +3,14 @@ internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
 
-/// A registry for pulling (OCI distribution specification). A model is a repository; its versions and aliases are tags.
+/// A registry for pulling (OCI distribution specification). A model is a repository; its versions and refs are tags.
 struct OCIDoor: Sendable {
-    private let catalog: Catalog
-    private let images: OCIImages
+    private var catalog: Catalog
+    private let images = OCIImages()
     /// Whether a GGUF file is a model, by the model's name and the file's hash.
     private let kinds = SharedWork<ModelReference, Bool>()
 
-    init(catalog: Catalog) { (self.catalog, images) = (catalog, OCIImages(catalog: catalog)) }
+    init(catalog: Catalog) { self.catalog = catalog }
 
     /// Whether the path is below `/v2/`. Git LFS of a model in the organisation `v2` is the Hub's.
     static func takes(_ visit: Visit) -> Bool { visit.path.first == "v2" && !visit.isGitLFS }
@@ -71,11 +71,8 @@ struct OCIDoor: Sendable {
                 "Below /v2/NAME/, Holdfast has manifests/REF, blobs/DIGEST and tags/list.")
         }
         let (name, kind, word) = (path.dropLast(2).joined(separator: "/"), path[path.count - 2], path[path.count - 1])
-        // ollama needs an organisation, so `library/NAME` may stand for `NAME`.
-        let meant = name.hasPrefix("library/") ? [name, String(name.trimmingPrefix("library/"))] : [name]
-        let (caller, names) = try await visit.inTime { try await asking.reader(ofAny: meant, in: catalog) }
-        let (model, tagged) = try await visit.inTime { try await self.model(named: name, among: names, as: caller) }
         if kind == "tags" {
+            let (caller, model, _) = try await visit.inTime { try await self.model(named: name, for: asking) }
             struct Tags: Encodable {
                 var name: String
                 var tags: [String]
@@ -85,13 +82,15 @@ struct OCIDoor: Sendable {
             return try .json(Tags(name: name, tags: page.words), headers: page.headers)
         }
         let isManifest = kind == "manifests"
-        let found =
-            isManifest && !word.contains(":")
-            ? try await manifest(tagged: word, of: tagged, heldBy: model, as: caller, for: visit)
-            : try await images.find(
-                Self.digest(word), isManifest: isManifest,
-                in: try await visit.inTime { try await catalog.versions(of: model, as: caller) }, as: caller, for: visit
-            )
+        var found: (part: OCIImage.Part, model: Model)?
+        if word != "latest" {
+            found = await catalog.withoutQuorum(for: name, as: asking.lister) { stale in
+                var door = self
+                door.catalog = stale
+                return try await door.find(word, isManifest: isManifest, of: name, for: asking, visit)
+            }
+        }
+        if found == nil { found = try await find(word, isManifest: isManifest, of: name, for: asking, visit) }
         guard let found else {
             throw Refusal(
                 .notFound, code: isManifest ? "MANIFEST_UNKNOWN" : "BLOB_UNKNOWN",
@@ -100,41 +99,41 @@ struct OCIDoor: Sendable {
         return try await Self.send(found.part, of: found.model, isManifest: isManifest, for: visit.renewed())
     }
 
-    /// The model that a repository stands for, and the name under which its tags are looked up.
+    /// The manifest or the blob that a tag or a digest names.
+    private func find(_ word: String, isManifest: Bool, of name: String, for asking: Caller, _ visit: Visit)
+        async throws
+        -> (part: OCIImage.Part, model: Model)?
+    {
+        let (caller, model, tagged) = try await visit.inTime { try await self.model(named: name, for: asking) }
+        if isManifest, !word.contains(":") {
+            return try await manifest(tagged: word, of: tagged, heldBy: model, as: caller, for: visit)
+        }
+        let digest = try Self.digest(word)
+        let versions = try await visit.inTime { try await catalog.versions(of: model, as: caller) }
+        return try await images.find(digest, isManifest: isManifest, in: versions, catalog, as: caller, for: visit)
+    }
+
+    /// The model that a repository stands for, the store that reads it, and the name under which its tags are looked up.
     ///
     /// References have no capitals.
-    private func model(named name: String, among names: [String], as caller: Store) async throws -> (
-        model: String, tagged: String
+    private func model(named name: String, for asking: Caller) async throws -> (
+        caller: Store, model: String, tagged: String
     ) {
+        // ollama needs an organisation, so `library/NAME` may stand for `NAME`.
+        let meant = name.hasPrefix("library/") ? [name, String(name.trimmingPrefix("library/"))] : [name]
+        let (caller, names) = try await asking.reader(ofAny: meant, in: catalog)
         var homes: [(name: String, home: ModelHome)] = []
         for name in names {
             if let home = try await catalog.home(of: name, as: caller) { homes.append((name, home)) }
         }
         // If either name was ever pushed, fetched models do not count.
         let pushed = homes.filter { $0.home.wasPushed }
-        if pushed.isEmpty, homes.count == 2, let exact = homes[0].home.fetched, let short = homes[1].home.fetched,
-            try await wasWhole(short, before: exact, as: caller)
-        {
-            homes.reverse()
-        }
         for (name, home) in pushed.isEmpty ? homes : pushed {
             guard home.pushed.count < 2 else { throw Refusal.ambiguous(name, home) }
             guard let model = home.wasPushed ? home.name : home.fetched else { continue }
-            if try await catalog.hasVersions(model, as: caller) { return (model, home.name ?? name) }
+            if try await catalog.hasVersions(model, as: caller) { return (caller, model, home.name ?? name) }
         }
         throw Refusal(.notFound, code: "NAME_UNKNOWN", "There is no model '\(name)', or your token may not read it.")
-    }
-
-    /// Whether one fetched model had an image before the other. A read of the other must not replace that image.
-    private func wasWhole(_ first: String, before second: String, as caller: Store) async throws -> Bool {
-        let (early, late) = (
-            try await catalog.everyVersion(of: first, as: caller),
-            try await catalog.everyVersion(of: second, as: caller)
-        )
-        // Release 0.2.0 records no name of the upstream, and has served the exact name.
-        guard late.filter(\.isPartial).allSatisfy({ $0.fetched?.upstreamName != nil }) else { return false }
-        let times: [Revision] = [early, late].map { $0.filter(\.isFetched).map(\.revision).min() ?? .max }
-        return times[0] < times[1]
     }
 
     /// The repositories of one page, and one more if there are more.
@@ -181,33 +180,30 @@ struct OCIDoor: Sendable {
         if named == nil, isOllama, tag.hasPrefix("sha256-") {
             let versions = try await visit.inTime { try await catalog.versions(of: home, as: caller) }
             return try await images.find(
-                Self.digest(tag.replacing("-", with: ":")), isManifest: true, in: versions, as: caller, for: visit)
+                Self.digest(tag.replacing("-", with: ":")), isManifest: true, in: versions, catalog, as: caller,
+                for: visit)
         }
         let version =
             named == nil && isOllama
             ? try await visit.inTime { try await catalog.version(of: name, nil, as: caller) } : named
-        guard let version else { return nil }
+        // Without a quorum, nobody knows what a name that can move means.
+        guard let version, !catalog.isStale || version.version == tag else { return nil }
         if named == nil {
-            // The name of a version or an alias does not turn into a quantisation by a deletion, or in another letter case.
+            // The name of a version or a ref does not turn into a quantisation by a deletion, or in another letter case.
             let events = try await visit.inTime { try await catalog.log(of: version.name, as: caller) }
             guard !events.contains(where: { ($0.alias ?? $0.version)?.lowercased() == tag.lowercased() }) else {
                 return nil
             }
-            // The name of a Hub branch or tag never means a quantisation either.
-            let history = try await visit.inTime { try await catalog.history(of: version.name, as: caller) }
-            guard history?.isCurrent != false || OllamaFiles.namesQuantisation(tag) else {
+            let isCurrent = try await visit.inTime { try await catalog.find(version.name, as: caller)?.isCurrent }
+            guard isCurrent != false || OllamaFiles.namesQuantisation(tag) else {
                 throw Refusal(
                     .serviceUnavailable,
                     "A standby has answered. It lacks \(name):\(tag), but the primary may have it. "
                         + "See: holdfast site status")
             }
-            let revisions = history?.versions.compactMap { $0.fetched?.revision ?? $0.resolvable.ref } ?? []
-            guard !revisions.contains(where: { Resolver.word(of: $0).lowercased() == tag.lowercased() }) else {
-                return nil
-            }
         }
         let model = try await visit.inTime { try await catalog.open(version, as: caller) }
-        guard isOllama else { return (try await images.image(of: model, as: caller).manifest, model) }
+        guard isOllama else { return (try await images.image(of: model, catalog, as: caller).manifest, model) }
         let files = OllamaFiles(model.files)
         var models: [ModelFile] = []
         for file in named == nil ? files.weights(quantised: tag) : files.weights {

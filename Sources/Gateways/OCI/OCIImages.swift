@@ -17,29 +17,27 @@ actor OCIImages {
         var isComplete: Bool
     }
 
-    private let catalog: Catalog
     /// The digests of layers, by the model and the root. The cluster keeps them, and this saves asking it.
     private let hashes = SharedWork<ModelReference, [String]?>()
     /// By the root of the version.
     private var contents: [String: Contents] = [:]
     private var digestCount = 0
 
-    init(catalog: Catalog) { self.catalog = catalog }
-
     /// Returns the standard OCI image of a version. The first call in a cluster reads all files to compute the digests.
-    func image(of model: Model, as caller: Store) async throws -> OCIImage {
+    func image(of model: Model, _ catalog: Catalog, as caller: Store) async throws -> OCIImage {
         let layers = try await offThePool {
             if let obstacle = OCIImage.obstacle(in: model.files) { throw obstacle }
             return TarLayer.layers(of: model.files)
         }
-        return OCIImage(layers: layers, hashes: try await computed(of: model, as: caller))
+        return OCIImage(layers: layers, hashes: try await computed(of: model, catalog, as: caller))
     }
 
-    private func computed(of model: Model, as caller: Store) async throws -> [String] {
-        let job = try hashes.job(ModelReference(name: model.version.name, version: model.version.root)) { outcome in
+    private func computed(of model: Model, _ catalog: Catalog, as caller: Store) async throws -> [String] {
+        let key = ModelReference(name: model.version.name, version: model.version.root)
+        let job = try hashes.job(key) { outcome in
             if case .success = outcome { Limits.cardTime } else { .zero }
         } work: {
-            try await caller.layerDigests(of: model, computing: true)
+            try await caller.layerDigests(of: model, computing: true, atAnyNode: catalog.isStale)
         }
         do {
             guard let found = try await job.value() ?? nil else { throw CancellationError() }
@@ -50,7 +48,10 @@ actor OCIImages {
     }
 
     /// The manifest or blob that has this digest in one of the versions, and that version.
-    func find(_ digest: String, isManifest: Bool, in versions: [ModelVersion], as caller: Store, for visit: Visit)
+    func find(
+        _ digest: String, isManifest: Bool, in versions: [ModelVersion], _ catalog: Catalog, as caller: Store,
+        for visit: Visit
+    )
         async throws -> (part: OCIImage.Part, model: Model)?
     {
         // Most people pull a version that has an alias, or a recent one.
@@ -66,8 +67,8 @@ actor OCIImages {
                 let hasIt = known?.digests.contains(digest) == true
                 guard hasIt || round > 0 && known?.isComplete != true else { continue }
                 do {
-                    let model = try await visit.inTime { [catalog] in try await catalog.open(version, as: caller) }
-                    let made = try await images(of: model, hashing: round == 2, as: caller)
+                    let model = try await visit.inTime { try await catalog.open(version, as: caller) }
+                    let made = try await images(of: model, hashing: round == 2, catalog, as: caller)
                     let parts = made.flatMap { isManifest ? [$0.manifest] : $0.blobs }
                     if let part = parts.first(where: { $0.digest == digest }) { return (part, model) }
                 } catch  where Refusal(error).isLoss || [.badGateway, .notFound].contains(Refusal(error).status) {
@@ -82,7 +83,8 @@ actor OCIImages {
     }
 
     /// All images of a version. Without `hashing`, the ordinary one is among them only if its layers are hashed.
-    private func images(of model: Model, hashing: Bool, as caller: Store) async throws -> [OCIImage] {
+    private func images(of model: Model, hashing: Bool, _ catalog: Catalog, as caller: Store) async throws -> [OCIImage]
+    {
         var (images, layers) = try await offThePool {
             let ollama = OllamaFiles(model.files)
             let canBeImage = OCIImage.obstacle(in: model.files) == nil
@@ -92,7 +94,8 @@ actor OCIImages {
         if let layers {
             let found =
                 hashing
-                ? try await computed(of: model, as: caller) : try await caller.layerDigests(of: model, computing: false)
+                ? try await computed(of: model, catalog, as: caller)
+                : try await caller.layerDigests(of: model, computing: false, atAnyNode: catalog.isStale)
             if let found { images.append(OCIImage(layers: layers, hashes: found)) }
             isComplete = found != nil
         }

@@ -7,7 +7,7 @@ internal import NIOHTTP1
 /// It serves no alias and no `latest`. A client asks for each file by itself, so it would mix versions if the name moved.
 struct S3Door: Sendable {
     static let bucket = "models"
-    let catalog: Catalog
+    var catalog: Catalog
     private let downloads = OpenDownloads(refusesResumes: false)
 
     /// Parameters that ask for something else than a listing or the bytes of an object.
@@ -69,17 +69,29 @@ struct S3Door: Sendable {
                 "Holdfast's S3 has no '\(asked.name)'. It only lists keys and reads objects.")
         }
         let key = visit.path.dropFirst().joined(separator: "/")
-        guard key.isEmpty else { return try await object(key, for: visit, of: caller) }
+        guard key.isEmpty else { return try await door(for: key, caller).object(key, for: visit, of: caller) }
         if visit.method == .HEAD { return WebResponse(.ok, headers: ["x-amz-bucket-region": "us-east-1"]) }
         // An empty location means us-east-1.
         if visit.query["location"] != nil { return S3Document("LocationConstraint").response() }
         do {
+            let catalog = await door(for: (visit.query["prefix"] ?? "") + "/", caller).catalog
             return try await S3Listing(visit.query).answer(from: catalog, for: caller)
         } catch var refusal as Refusal where refusal.status == .notFound {
             // S3 has no other 404 for a listing. `s5cmd sync` takes any other code for an empty folder, and succeeds.
             refusal.code = "NoSuchBucket"
             throw refusal
         }
+    }
+
+    /// This door, or one with a stale catalog if the cluster has no quorum and the key names a version.
+    private func door(for text: String, _ asking: Caller) async -> S3Door {
+        guard let key = S3Key(text), !key.word.isEmpty else { return self }
+        var door = self
+        let stale: Catalog? = await catalog.withoutQuorum(for: key.name, as: asking.lister) { stale in
+            try await key.version(in: stale, as: asking.reader(of: key.name, in: stale)) == nil ? nil : stale
+        }
+        door.catalog = stale ?? catalog
+        return door
     }
 
     private static var buckets: WebResponse {
@@ -102,7 +114,7 @@ struct S3Door: Sendable {
         let caller = try await asking.reader(of: key.name, in: catalog)
         let standbyReads = catalog.standbyReads
         guard let version = try await key.version(in: catalog, as: caller) else { throw missing }
-        let mayBeFromStandby = catalog.standbyReads != standbyReads
+        let mayBeFromStandby = catalog.isStale || catalog.standbyReads != standbyReads
         var snapshot = try await catalog.snapshot(of: version, as: caller)
         snapshot.mayBeFromStandby = mayBeFromStandby
         guard let file = snapshot.files.file(at: key.path) else { throw missing }

@@ -8,8 +8,6 @@ extension Limits {
     static let pageKeysMax = 1_000
     /// After this time a page opens no further version. The rest of a request's time is for the one that it is opening.
     static let pageTime = Duration.seconds(4)
-    /// A listing recognises the name of a branch with up to this many parts, such as the three of `refs/pr/7`.
-    static let revisionPartsMax = 8
 }
 
 /// A request of ListObjects or ListObjectsV2.
@@ -124,28 +122,19 @@ struct S3Listing: Sendable {
                 "A standby has answered. It lacks \(key.folder), but the primary may have it. See: holdfast site status"
             )
         }
-        // The name of a branch may have slashes.
-        var revision = key.word
-        for part in [""] + key.path.split(separator: "/").prefix(Limits.revisionPartsMax - 1).map({ "/\($0)" }) {
-            revision += part
-            let found: ModelVersion?
-            switch history.meaning(of: revision) {
-            case .version(let version): found = version
-            case .upstream(let kept): found = kept.first
-            case .empty, .nothing: found = nil
-            }
-            if found == nil, ["latest", Resolver.main].contains(Resolver.word(of: revision)), !history.visible.isEmpty {
-                let advice = "Choose one with: holdfast model list \(name)"
-                return Refusal(.notFound, code: "NoSuchKey", "\(name) has no latest version. \(advice)")
-            }
-            guard let found else { continue }
-            let whole = found.isPartial ? history.visible.last { $0.fetchedCommit == found.fetchedCommit } : found
-            let advice =
-                whole.map { "Name its version: \($0.reference)/" }
-                ?? "Fetch all its files with: holdfast model import hf://\(history.asked)@\(revision)"
-            return Refusal(.notFound, code: "NoSuchKey", "Only Hub clients know \(key.name)@\(revision). \(advice)")
+        // The full name of a ref has two slashes.
+        let parts = [key.word] + key.path.split(separator: "/").prefix(2).map(String.init)
+        let revision = key.word == "refs" ? parts.joined(separator: "/") : key.word
+        if let found = history.version(at: revision) {
+            return Refusal(
+                .notFound, code: "NoSuchKey",
+                "Only Hub clients know \(key.name)@\(revision). Name its version: \(found.reference)/")
         }
-        return missing
+        guard !history.wasPushed, history.home.fetched != nil else { return missing }
+        return Refusal(
+            .notFound, code: "NoSuchKey",
+            "There is no such version. Only Hub clients read the cache. To make a version, type: holdfast model import "
+                + "hf://\(history.asked)@REVISION")
     }
 
     private func document(_ page: S3Page) -> S3Document {

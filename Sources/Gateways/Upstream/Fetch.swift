@@ -37,16 +37,16 @@ final class Fetch: Sendable {
     }
 
     /// Downloads the file, and has `model` keep it. The readers wait on until `end`.
-    func run(of listing: Listing, isLost: Bool, into model: FetchedModel, spoolingIn directory: String) async throws {
+    func run(isLost: Bool, into model: FetchedModel, spoolingIn directory: String) async throws {
         try await withThrowingTaskGroup(of: Bool.self) { [state, source] group in
             group.addTask {
                 _ = try await state.wait { $0.isWanted }
-                try await self.download(as: "\(model.name) \(FetchedModel.stem(of: source.file))", to: directory)
+                try await self.download(as: "\(model.name) \(source.file.entry)", to: directory)
                 return false
             }
             group.addTask {
                 do {
-                    try await model.keep(source.file, of: listing, isLost: isLost, progress: { _ in }) {
+                    try await model.keep(source.file, of: source.commit, isLost: isLost, progress: { _ in }) {
                         state.update { $0.isWanted = true }
                         return Spooled(state: state, rest: 0..<source.file.bytes)
                     }

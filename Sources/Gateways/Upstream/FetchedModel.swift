@@ -4,84 +4,71 @@ internal import NIOCore
 
 /// What the cluster keeps of one model of the upstream, as one store sees it.
 ///
-/// Everything is a version of the model, so rights, quotas, policies, backups and the standby treat it like a push:
-///
-///     partial-list-COMMIT    the listing of a commit, labelled with the revision that named it
-///     partial-file-KEY       one file, for all commits that have it
-///     COMMIT                 the whole commit, once every file is there
-///     partial-name           under another name of the upstream's model: a pointer to this one
-///
-/// The name of a deleted version cannot be used again, so each of these is followed by `NAME.2`, `NAME.3` and so on.
-/// A listing also gets its next name when another branch comes to name its commit. The numbers can have gaps,
-/// because a replay, an extract and an import from a bucket leave deleted versions behind.
+/// The cache has an entry for the listing of each commit, and one for each file, which all commits share. The model's
+/// `MirrorRecord` says where the upstream's refs point. A file without an entry may still be in an imported version.
 struct FetchedModel: Sendable {
     /// Where the cluster has a file.
     struct Place: Sendable {
         var version: ModelVersion
-        /// Nil for the one file of a partial version.
+        /// Nil for the one file of an entry.
         var path: String?
     }
-
-    private static let listPrefix = FetchedVersion.listingPrefix
 
     let name: String
     let store: Store
     let catalog: Catalog
+    /// Its imported versions, as far as the caller knows them.
+    var imports: [ModelVersion] = []
 
     // MARK: Reading
 
-    /// The partial versions that keep single files.
-    func keptFiles() async throws -> [ModelVersion] {
-        try await catalog.read(as: store) {
-            try await $0.everyVersion(of: name, partialPrefix: FetchedVersion.filePrefix, consistency: $1)
-        }.filter { $0.isPartial && !$0.isDeleted }
+    /// The record as it is now.
+    func state() async throws -> MirrorState {
+        try await catalog.read(as: store) { try await $0.mirror(of: name, consistency: $1) }
     }
 
-    /// The version that keeps the listing of a commit.
-    func listing(of commit: String) async throws -> ModelVersion? { try await find(Self.listPrefix + commit).kept }
+    /// The entry that keeps the listing of a commit.
+    func listing(of commit: String) async throws -> ModelVersion? {
+        try await entry(MirrorRecord.listingEntry(of: commit))
+    }
 
-    /// The whole version of a commit.
-    func whole(_ commit: String) async throws -> ModelVersion? { try await find(commit).kept }
+    /// The version that has all files of a commit.
+    func whole(_ commit: String) -> ModelVersion? { imports.last { $0.commit == commit } }
 
-    /// Reads the listing that a version keeps. If the cluster has lost its bytes, the upstream gives them again.
-    func read(_ version: ModelVersion, mendingFrom source: (upstream: Upstream, name: String)? = nil) async throws
-        -> Listing
-    {
+    /// The listing of a commit, or else its whole version; nil if the cluster has neither.
+    func holder(of commit: String) async throws -> ModelVersion? { try await listing(of: commit) ?? whole(commit) }
+
+    /// Reads the listing that an entry keeps.
+    func read(_ entry: ModelVersion) async throws -> Listing {
         do {
-            guard version.bytes <= Limits.listingBytesMax else { throw Listing.Fault(what: "is too large") }
-            let json = try await catalog.open(version, as: store).data(of: Listing.path)
+            guard entry.bytes <= Limits.listingBytesMax else { throw Listing.Fault(what: "is too large") }
+            let json = try await catalog.open(entry, as: store).data(of: MirrorRecord.listingPath)
             return try await offThePool { try Listing(decoding: ByteBuffer(bytes: json)) }
         } catch let fault as Listing.Fault {
             throw HoldfastError(
                 .incompatible,
-                "A listing cannot be used, because it \(fault.what). Delete it with: holdfast model delete \(version.reference)"
-            )
-        } catch  where Refusal(error).isLoss {
-            guard let source, let fetched = version.fetched else { throw error }
-            let listing = try await source.upstream.listing(
-                of: .init(name: source.name, sha: fetched.commit, lastModified: fetched.date))
-            let json = try await offThePool { Array(buffer: try listing.encoded()) }
-            guard
-                try await publish([FileSource(path: Listing.path, content: json)], Self.options(again: version)) != nil
-            else {
-                throw HoldfastError(
-                    .unavailable,
-                    "A listing is lost, and the upstream now lists other files for its commit. Try again, or delete it "
-                        + "with: holdfast model delete \(version.reference)")
-            }
-            return listing
+                "A listing cannot be used, because it \(fault.what). Remove it with: holdfast model evict "
+                    + "\(name)@\(entry.fetchedCommit ?? "")")
         }
     }
 
-    /// Where the cluster has a file of a commit, if it does.
-    func place(of file: HubSnapshot.File, in commit: String) async throws -> Place? {
-        if let part = try await find(Self.stem(of: file)).kept { return Place(version: part) }
-        return try await whole(commit).map { Place(version: $0, path: file.path) }
+    /// For each of these files of a commit, where the cluster has it.
+    func places(of files: [HubSnapshot.File], in commit: String) async throws -> [Place?] {
+        let names = files.map(\.entry)
+        let entries = try await catalog.read(as: store) { try await $0.cacheEntries(names, of: name, consistency: $1) }
+        var places: [Place?] = names.map { entries[$0].map { Place(version: $0) } }
+        for version in imports where version.fetchedCommit == commit && places.contains(where: { $0 == nil }) {
+            let held = try await catalog.open(version, as: store).files
+            for index in files.indices where places[index] == nil && held.file(at: files[index].path) != nil {
+                places[index] = Place(version: version, path: files[index].path)
+            }
+        }
+        return places
     }
 
     /// A range of a file of a commit; nil if the cluster lacks the file.
     func kept(_ file: HubSnapshot.File, of commit: String, in range: Range<UInt64>) async throws -> ByteSource? {
-        guard let place = try await place(of: file, in: commit) else { return nil }
+        guard let place = try await places(of: [file], in: commit)[0] else { return nil }
         let (holder, path) = try await open(file, at: place)
         return ByteSource(try holder.bytes(of: path, in: range))
     }
@@ -91,23 +78,23 @@ struct FetchedModel: Sendable {
         let model = try await catalog.open(place.version, as: store)
         let found = place.path.map(model.files.file) ?? model.files.first
         guard let found, found.bytes == file.bytes, file.sha256 == nil || file.sha256 == found.sha256 else {
+            let removal = place.path == nil ? "evict \(name)" : "delete \(model.version.reference)"
             throw HoldfastError(
                 .corrupted,
-                "\(model.version.reference) does not hold '\(file.path)' as the upstream lists it. Delete it with: "
-                    + "holdfast model delete \(model.version.reference)")
+                "The cluster does not hold '\(file.path)' of \(name) as the upstream lists it. Remove it with: "
+                    + "holdfast model \(removal)")
         }
         return (model, found.path)
     }
 
     /// Whether the cluster has lost bytes of a file.
-    func hasLost(_ file: HubSnapshot.File, at place: Place) async throws -> Bool {
+    func hasLost(_ file: HubSnapshot.File, of commit: String, at place: Place) async throws -> Bool {
         do {
             let (model, path) = try await open(file, at: place)
             if place.path == nil {
-                // A push of the version onto itself asks for each chunk, and reads only those that are missing.
-                _ = try await publish(
-                    [FileSource(path: path, copying: path, of: try await store.open(place.version))],
-                    Self.options(again: place.version))
+                // A push of the entry onto itself asks for each chunk, and reads only those that are missing.
+                let source = FileSource(path: path, copying: path, of: try await store.open(place.version))
+                _ = try await write(source, as: place.version.version, of: commit, message: place.version.message)
             } else {
                 for try await _ in try model.bytes(of: path, in: 0..<file.bytes) {}
             }
@@ -117,119 +104,60 @@ struct FetchedModel: Sendable {
         }
     }
 
-    /// What the versions are called that keep this file. The ending counts, because policies go by it too.
-    static func stem(of file: HubSnapshot.File) -> String {
-        let ending = file.path.lastIndex(of: ".").map { file.path[$0...].lowercased() } ?? ""
-        let key = ByteBuffer(string: "\(file.etag) \(file.bytes) \(ending)").sha256
-        return FetchedVersion.filePrefix + key.prefix(40)
+    private func entry(_ word: String) async throws -> ModelVersion? {
+        try await catalog.read(as: store) { try await $0.cacheEntries([word], of: name, consistency: $1) }[word]
     }
-
-    /// The first fetched version of this stem that is not deleted, or else the first free name.
-    private func find(_ stem: String) async throws -> (kept: ModelVersion?, name: String) {
-        var number = 1
-        while true {
-            let word = Self.word(stem, number)
-            let found = try await catalog.read(as: store) { try await $0.version(word, of: name, consistency: $1) }
-            guard let found else {
-                let later = try await catalog.read(as: store) {
-                    try await $0.fetchedVersion(of: name, continuing: stem + ".", $1)
-                }
-                return (later, later?.version ?? word)
-            }
-            if !found.isDeleted, found.version == word, found.fetchedCommit != nil { return (found, word) }
-            number += 1
-        }
-    }
-
-    private static func word(_ stem: String, _ number: Int) -> String { number == 1 ? stem : "\(stem).\(number)" }
 
     // MARK: Keeping
 
-    /// Sees to it that the cluster knows what a revision names, and has the listing.
-    ///
-    /// Somebody else may keep another commit meanwhile. Only a new question shows whose answer was the later one.
-    func keep(_ first: Sighting, from upstream: Upstream) async throws -> ModelVersion {
-        var seen = first
-        for _ in 0..<Limits.commitAttemptsMax {
-            let kept = try await keepListing(seen, from: upstream)
-            let word = Resolver.word(of: seen.revision)
-            let since = try await catalog.everyVersion(of: name, as: store).filter {
-                $0.fetched?.revision.map(Resolver.word) == word && $0.revision > seen.askedAt
-            }
-            guard since.contains(where: { $0.fetchedCommit != seen.commit.sha }), let last = since.map(\.revision).max()
-            else { return kept }
-            let commit = try await upstream.commit(of: first.commit.name, at: first.revision)
-            guard commit.name == first.commit.name else { break }
-            seen = Sighting(commit: commit, revision: first.revision, askedAt: last)
+    /// The listing of a commit: the kept one, or else the upstream's. `entry` is nil if there is none to read.
+    func listing(of commit: Upstream.Commit, from upstream: Upstream) async throws -> (
+        listing: Listing, entry: ModelVersion?
+    ) {
+        do {
+            if let entry = try await listing(of: commit.sha) { return (try await read(entry), entry) }
+        } catch  where Refusal(error).isLoss {
+            // Keeping the upstream's listing again brings the lost bytes back.
         }
-        throw HoldfastError(.unavailable, "\(name)@\(first.revision) is changing at the upstream. Try again.")
+        return (try await upstream.listing(of: commit), nil)
     }
 
-    private func keepListing(_ seen: Sighting, from upstream: Upstream) async throws -> ModelVersion {
-        let commit = seen.commit
-        if let known = seen.listing(among: try await catalog.everyVersion(of: name, as: store)) { return known }
-        let listing =
-            if let kept = try await listing(of: commit.sha) {
-                try await read(kept, mendingFrom: (upstream, commit.name))
-            } else {
-                try await upstream.listing(of: commit)
-            }
+    /// Keeps a listing. One that is kept already stays.
+    func keep(_ listing: Listing) async throws {
         let json = try await offThePool { Array(buffer: try listing.encoded()) }
-        // The upstream may have taken long, and another gateway may know more by now.
-        let history = try await catalog.everyVersion(of: name, as: store)
-        if let known = seen.listing(among: history) { return known }
-        let stem = Self.listPrefix + commit.sha
-        let taken = Set(history.map(\.version).filter { $0.hasPrefix(stem) })
-        let words = (1...taken.count + Limits.commitAttemptsMax).map { Self.word(stem, $0) }
-        for word in words where !taken.contains(word) {
-            var options = options(word, "The files of \(seen.revision) at \(upstream)", listing)
-            options.labels.merge(commit.card.labels) { $1 }
-            options.labels[FetchedVersion.revisionLabel] = seen.revision
-            options.labels[FetchedVersion.upstreamNameLabel] = commit.name
-            // Another gateway may have taken the name, also for another revision.
-            let kept = try await publish([FileSource(path: Listing.path, content: json)], options)?.model
-            if let kept, kept.fetched?.revision == seen.revision { return kept }
-        }
-        throw HoldfastError(.unavailable, "Other gateways keep taking the names of the listings of \(name). Try again.")
+        _ = try await write(
+            FileSource(path: MirrorRecord.listingPath, content: json),
+            as: try await self.listing(of: listing.commit)?.version ?? MirrorRecord.listingEntry(of: listing.commit),
+            of: listing.commit, message: "The files of a commit")
     }
 
-    /// Points this name to the listing's model.
-    func point(at listing: ModelVersion) async throws {
-        var labels = ModelVersion.labels(
-            fetching: name, commit: listing.fetchedCommit ?? "", date: listing.fetched?.date ?? "")
-        labels[FetchedVersion.sameAsLabel] = listing.name
-        let options = PushOptions(
-            version: try await find(FetchedVersion.pointerName).name, message: "Another name of \(listing.name)",
-            labels: labels)
-        _ = try await publish([FileSource(path: "name.txt", content: Array(listing.name.utf8))], options)
-    }
-
-    /// Keeps a file, unless the cluster has it. `open` is called only once the cluster has agreed to take the bytes.
+    /// Keeps a file, unless the cache has it. `open` is called only once the cluster has agreed to take the bytes.
     ///
-    /// - Parameter isLost: pushes the file even if a version has it, which brings back that version's bytes.
+    /// - Parameter isLost: pushes the file even if an entry has it, which brings back that entry's bytes.
     /// - Returns: the bytes that the cluster lacked.
     @discardableResult
     func keep<Bytes: AsyncSequence>(
-        _ file: HubSnapshot.File, of listing: Listing, isLost: Bool,
+        _ file: HubSnapshot.File, of commit: String, isLost: Bool,
         progress: @escaping @Sendable (TransferProgress) -> Void,
         open: @escaping @Sendable () async throws -> Bytes
     ) async throws -> UInt64 where Bytes.Element == ByteBuffer {
-        var isDamaged = false
-        var refused: String?
+        var (isDamaged, wasTaken) = (false, false)
         while true {
-            let (kept, word) = try await find(Self.stem(of: file))
+            let kept = try await entry(file.entry)
             if kept != nil, !isLost { return 0 }
-            guard word != refused else {
-                throw HoldfastError(.unavailable, "The name \(name)@\(word) is taken. Try again.")
-            }
             let message = String(decoding: file.path.utf8.prefix(1_000), as: UTF8.self)
-            // The kept version may have the same file under another path, which its message tells.
+            // The entry may have the same file under another path, which its message tells.
             let path = isDamaged ? "damaged" : kept.flatMap { $0.message == message ? nil : $0.message } ?? file.path
-            let options = kept.map(Self.options(again:)) ?? self.options(word, message, listing)
             let source = FileSource(path: path, bytes: file.bytes, sha256: file.sha256, open: open)
             do {
-                if let result = try await publish([source], options, progress) { return result.newBytes }
-                refused = word
+                let result = try await write(
+                    source, as: kept?.version ?? file.entry, of: commit, message: message, progress)
+                if let result { return result.newBytes }
+                guard !wasTaken else {
+                    throw HoldfastError(
+                        .unavailable, "The cache's entry for '\(message)' of \(name) is taken. Try again.")
+                }
+                wasTaken = true
             } catch let error as HoldfastError where error.details["fault"] != nil && !isDamaged {
                 // A push refuses a damaged file of tensors, but a client must get what the upstream has.
                 isDamaged = true
@@ -237,92 +165,32 @@ struct FetchedModel: Sendable {
         }
     }
 
-    /// Publishes the whole commit. No bytes are moved. `places` has those of all files that are not empty.
-    func publishWhole(_ listing: Listing, from places: [Int: Place], allowIncomplete: Bool = true) async throws
-        -> PushResult
-    {
-        var (sources, holders) = ([FileSource](), [String: Model]())
-        for (index, file) in listing.files.enumerated() {
-            if let place = places[index] {
-                let (_, path) = try await open(file, at: place)
-                let model =
-                    if let known = holders[place.version.version] { known } else { try await store.open(place.version) }
-                holders[place.version.version] = model
-                sources.append(FileSource(path: file.path, copying: path, of: model))
-            } else {
-                sources.append(FileSource(path: file.path, content: []))
-            }
-        }
-        let (kept, word) = try await find(listing.commit)
-        // S3 and the command line take the exact name first, so this version would hide the pushed model.
-        if kept == nil, case let home = try await store.home(of: name), home.wasPushed, home.pushed != [name] {
-            throw HoldfastError(
-                .preconditionFailed, "Somebody has pushed \(name) in another letter case, so it is not fetched.")
-        }
-        // From feature version 5, the publish checks this too.
-        guard try await self.listing(of: listing.commit) != nil else {
-            throw HoldfastError(.preconditionFailed, "Somebody has deleted \(name)@\(listing.commit) during its fetch.")
-        }
-        let card = ModelCard(of: listing.commit, among: try await catalog.everyVersion(of: name, as: store))
-        do {
-            var options = options(word, Upstream.message, listing)
-            options.labels.merge(card?.lastingLabels ?? [:]) { $1 }
-            (options.needsListing, options.allowIncomplete) = (true, allowIncomplete)
-            return try await store.push(sources, as: name, options: options)
-        } catch {
-            guard let fault = error.details["fault"], let path = error.details["file"] else { throw error }
-            throw HoldfastError(
-                error.code,
-                "The upstream's '\(path)' is not valid (\(fault)), so this commit of \(name) cannot become a version or "
-                    + "latest. Hub clients get it anyway. For other clients, import it with --exclude and --as.",
-                details: error.details)
-        }
-    }
-
-    /// The places of all files that are not empty, by their indexes. The search begins at `start` and goes round, and
-    /// it ends at the first file that the cluster lacks.
-    func places(in listing: Listing, from start: Int = 0) async throws -> (found: [Int: Place], missing: Int?) {
-        var found: [Int: Place] = [:]
-        for step in listing.files.indices {
-            let index = (start + step) % listing.files.count
-            guard listing.files[index].bytes > 0 else { continue }
-            guard let place = try await place(of: listing.files[index], in: listing.commit) else { return ([:], index) }
-            found[index] = place
-        }
-        return (found, nil)
-    }
-
-    /// Returns push options that label a version as fetched from the listing's commit.
-    func options(_ version: String, _ message: String, _ listing: Listing) -> PushOptions {
-        let date = UTCTime(milliseconds: listing.milliseconds).rfc3339
-        return Self.options(version, message, ModelVersion.labels(fetching: name, commit: listing.commit, date: date))
-    }
-
-    private static func options(again version: ModelVersion) -> PushOptions {
-        options(version.version, version.message, version.labels)
-    }
-
-    private static func options(_ version: String, _ message: String, _ labels: [String: String]) -> PushOptions {
-        var options = PushOptions(version: version, message: message, labels: labels)
-        options.allowsCredentials = true  // The upstream has published these files already.
-        return options
-    }
-
-    /// Nil if other content has the name of the version.
-    func publish(
-        _ files: [FileSource], _ options: PushOptions, _ progress: (@Sendable (TransferProgress) -> Void)? = nil
+    /// Nil if the entry has other content.
+    private func write(
+        _ file: FileSource, as word: String, of commit: String, message: String,
+        _ progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws -> PushResult? {
-        var options = options
-        options.isStored = true
+        let options = PushOptions(entry: word, of: name, commit: commit, message: message)
         do {
-            return try await store.push(files, as: name, options: options, progress: progress)
+            return try await store.push([file], as: name, options: options, progress: progress)
         } catch {
             guard error.code == .alreadyExists else { throw error }
-            // If the version's name is free, the model's name means another model.
-            if let word = options.version, try await store.version(word, of: name) == nil {
+            // If the entry's name is free, the model's name means another model.
+            if try await entry(String(word.prefix { $0 != "." })) == nil {
                 throw HoldfastError(.preconditionFailed, error.message)
             }
             return nil
         }
     }
+}
+
+extension FetchedModel {
+    init(_ mirror: History.Mirror, store: Store, catalog: Catalog) {
+        self.init(name: mirror.name, store: store, catalog: catalog, imports: mirror.imports)
+    }
+}
+
+extension HubSnapshot.File {
+    /// The name of the cache's entry for this file.
+    var entry: String { MirrorRecord.fileEntry(path: path, bytes: bytes, etag: etag) }
 }

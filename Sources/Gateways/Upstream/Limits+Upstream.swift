@@ -31,7 +31,7 @@ extension Limits {
     static let listingValuesMax = listedFilesMax * 30
     /// 16 TiB. The sizes of a listing can so be added without an overflow.
     static let listedFileBytesMax: UInt64 = 1 << 44
-    /// The longest value of a label, which keeps the name of a branch or a tag.
+    /// The longest value of a label, and the longest name of a branch or a tag.
     static let labelBytesMax = 128
 
     /// If the cluster knows what a branch named before, the upstream gets this time to say what it names now.
@@ -40,8 +40,8 @@ extension Limits {
     static let outageTime = Duration.seconds(30)
     /// With nothing kept, a request waits so long for the upstream. It is less than `answerTime`.
     static let lookTime = Duration.seconds(8)
-    /// Without the upstream, the choice among the same commits and files is remembered for this time.
-    static let choiceTime = Duration.seconds(600)
+    /// A gateway tells the cluster once in this time that it has read an entry of the cache.
+    static let useTime = Duration.seconds(3_600)
     /// So many answers of the upstream are remembered, and so many files whose readers got wrong bytes.
     static let rememberedJobsMax = 10_000
     /// For so long, nobody may resume a download that has got wrong bytes.
@@ -74,8 +74,6 @@ extension Limits {
     /// A reader that has had no byte for so long gets its first ones by a request of its own. One fetch makes so many.
     static let leadTime = Duration.seconds(5)
     static let leadsMax = 64
-    /// The readers of a commit's last file wait so long for its whole version.
-    static let wholeVersionTime = Duration.seconds(3)
-    /// After the cluster has refused a whole version, a gateway waits so long before it offers that again.
-    static let wholeVersionPause = Duration.seconds(60)
+    /// The readers of a fetched file wait so long for the refs that may serve its commit from then on.
+    static let advanceTime = Duration.seconds(3)
 }

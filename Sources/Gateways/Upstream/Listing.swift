@@ -33,8 +33,6 @@ struct Listing: Sendable {
         var files: [Entry]
     }
 
-    /// The one file of the partial version that keeps a listing.
-    static let path = "listing.json"
     /// The end of the year 9999.
     static let millisecondsMax: UInt64 = 253_402_300_799_999
 

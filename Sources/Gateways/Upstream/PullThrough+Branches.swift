@@ -9,12 +9,9 @@ extension PullThrough {
     /// The questions that run or are remembered. Each is filed under a model and a revision.
     struct BranchWork: Sendable {
         fileprivate let sightings = SharedWork<ModelReference, Sighting>()
-        fileprivate let listings = SharedWork<ModelReference, ModelVersion>()
+        fileprivate let openings = SharedWork<String, Void>()
         fileprivate let refs = SharedWork<ModelReference, HubRefs>()
         fileprivate let probes = SharedWork<ModelReference, Void>()
-        fileprivate let completions = SharedWork<ModelReference, Void>()
-        /// What `choose` has answered, by a hash of the commits and the kept files.
-        fileprivate let choices = SharedWork<String, Int>()
         /// The commits of which a file could not be fetched lately. One that is gone must not hold back the others.
         fileprivate let failures = Watched<[ModelReference: NIODeadline]>([:])
 
@@ -24,66 +21,62 @@ extension PullThrough {
         }
     }
 
-    /// The listing or the whole version that a revision of the upstream means; nil if nothing is known of it.
-    ///
-    /// - Parameter kept: what the revision named before, newest first.
-    func version(at revision: String, kept: [ModelVersion], in history: History, for caller: Store) async throws
-        -> ModelVersion?
-    {
-        guard let upstream, Upstream.isRevision(revision) else {
-            return try await servable(kept, in: history, for: caller)
+    /// The listing or the whole version of a commit, with what the cluster knows of its model.
+    typealias Held = (holder: ModelVersion, history: History)
+
+    /// What a revision of the upstream means; nil if nothing is known of it.
+    func commit(at revision: String, in history: History, _ catalog: Catalog, for caller: Store) async throws -> Held? {
+        guard let mirror = history.mirror, !history.wasPushed else { return nil }
+        try mirror.record.requireUnblocked(revision, of: history.asked)
+        func served(in history: History) async throws -> Held? {
+            guard let mirror = history.mirror else { return nil }
+            return try await FetchedModel(mirror, store: caller, catalog: catalog)
+                .served(at: revision, by: mirror.record).map { ($0, history) }
         }
-        let begun = NIODeadline.now()
-        let found: (listing: ModelVersion, isFresh: Bool)
+        guard let upstream, Upstream.isRevision(revision) else { return try await served(in: history) }
+        let hasKept =
+            mirror.record.ref(for: revision) != nil
+            || revision == Resolver.main && mirror.imports.contains(where: \.isLatest)
+        let (newest, isFresh): (Held, Bool)
         do {
-            found = try await look(
-                at: revision, in: upstream, history, hasKept: !kept.isEmpty,
-                within: kept.isEmpty ? nil : Limits.branchTime, for: caller)
+            try history.requireCurrent()
+            (newest, isFresh) = try await look(at: revision, in: upstream, history, hasKept: hasKept, for: caller)
         } catch {
-            // A model also outlives its removal at the upstream.
-            guard !kept.isEmpty else { throw Refusal(fetching: error) }
+            // A model also outlives its removal at the upstream, and a branch a commit that is blocked.
+            guard let kept = try await served(in: history) else { throw Refusal(fetching: error) }
             if (error as? Refusal)?.status == .gatewayTimeout {
                 logger.warning(
                     "The upstream is slow, so the gateway serves what is kept.", metadata: ["model": "\(history.name)"])
             }
-            return try await servable(kept, in: history, for: caller)
+            return kept
         }
-        let newest = found.listing
-        if found.isFresh, !history.hasWhole(newest) { try completeLater(newest, history) }
         // Keeps (5). An answer from memory does not show that the upstream is still there.
-        let commit = ModelReference(name: newest.name, version: newest.fetchedCommit)
-        let hasFailed = branches.failures.value[commit].map { begun < $0 } == true
-        if found.isFresh, !hasFailed { return newest }
-        let all = [newest] + kept.filter { $0.fetchedCommit != newest.fetchedCommit }
-        guard let safe = try await servable(all, in: history, for: caller), safe != newest else { return newest }
+        let commit = ModelReference(name: newest.holder.name, version: newest.holder.fetchedCommit)
+        let hasFailed = branches.failures.value[commit].map { .now() < $0 } == true
+        guard hasFailed || !isFresh, newest.holder.isPartial, let safe = try await served(in: newest.history),
+            safe.holder.fetchedCommit != commit.version
+        else { return newest }
         guard !hasFailed else { return safe }
-        return try await canFetch(newest, from: upstream, history, for: caller) ? newest : safe
+        return try await canFetch(newest, from: upstream, for: caller) ? newest : safe
     }
 
-    /// Throws if the upstream is there, but the gateway cannot learn what a revision means. A reader gets what is
-    /// kept then, but a write would make that last.
-    func awaitAnswer(at revision: String, in history: History, for caller: Store) async throws {
-        guard let upstream, Upstream.isRevision(revision), case .upstream = history.meaning(of: revision) else {
-            return
-        }
-        do {
-            _ = try await look(at: revision, in: upstream, history, hasKept: true, within: Limits.lookTime, for: caller)
-        } catch {
-            let refusal = Refusal(fetching: error)
-            if !refusal.leavesChoiceToCluster { throw refusal }
-        }
-    }
-
-    /// What a name means to the gateway, if that is a fetched model and the caller has found none.
+    /// For a caller that may not pull this name: finds out whether the model is public, which lets every token pull it.
     ///
-    /// The first reader decides under which name a model is kept, and this caller may have rights only on another name.
-    /// The gateway would fetch the same files for it, so it reads them with its own store.
-    func sharedHistory(for history: History) async throws -> History? {
-        guard upstream != nil, !history.wasPushed, history.home.fetched == nil,
-            let shared = try await catalog.history(of: history.asked, as: store),
-            !shared.wasPushed, shared.home.fetched != nil, shared.name != history.name
-        else { return nil }
-        return shared
+    /// The caller learns no reason, because that would tell it which names are ours. The job logs a failure.
+    func openIfPublic(_ name: String) async throws {
+        guard let upstream, upstream.isPublic, Names.isModel(name) else { return }
+        let job = try branches.openings.job(name.lowercased()) { outcome in
+            Self.isAnswer(outcome) ? upstream.refreshInterval : .zero
+        } work: { [self] in
+            try await attempt(ModelReference(name: name)) {
+                guard let history = try await catalog.history(of: name, as: store), !history.wasPushed else { return }
+                let anybody = upstream.withoutToken
+                var seen = try await Sighting(of: history, at: Resolver.main, in: anybody, catalog, store)
+                guard !seen.commit.isRestricted else { return }
+                try await seen.keep(for: history, from: anybody, catalog, store, onlyIfPublic: true)
+            }.get()
+        }
+        _ = try? await job.value(until: .now() + TimeAmount(Limits.upstreamSilence))
     }
 
     /// The upstream's branches and tags; nil if it does not say them.
@@ -100,97 +93,97 @@ extension PullThrough {
         return try? await job.value(until: job.begun + TimeAmount(Limits.branchTime))
     }
 
+    /// The fetched branches, tags and pull requests by full name, with the commit that each serves without the upstream.
+    func keptRefs(in history: History, for caller: Store) async throws -> [(name: String, commit: String)] {
+        guard let mirror = history.mirror, !history.wasPushed else { return [] }
+        let model = FetchedModel(mirror, store: caller, catalog: catalog)
+        let revisions = mirror.record.refs.filter { !$0.commit.hasPrefix($0.revision.lowercased()) }.map(\.revision)
+        var found: [(name: String, commit: String)] = []
+        for name in Set(revisions.map { $0.hasPrefix("refs/") ? $0 : Resolver.branchPrefix + $0 }).sorted() {
+            guard let ref = mirror.record.ref(for: name) else { continue }
+            found.append((name, try await model.servedCommit(of: ref)))
+        }
+        return found
+    }
+
     // MARK: Asking
 
-    /// - Parameter patience: counts from when the question was first asked. If nil, each request waits anew.
-    /// - Returns: the listing, and whether the upstream has answered while this request waited.
-    private func look(
-        at revision: String, in upstream: Upstream, _ history: History, hasKept: Bool, within patience: Duration?,
-        for caller: Store
-    )
-        async throws -> (listing: ModelVersion, isFresh: Bool)
+    /// - Returns: the commit, and whether the upstream has answered while this request waited.
+    private func look(at revision: String, in upstream: Upstream, _ before: History, hasKept: Bool, for caller: Store)
+        async throws -> (Held, isFresh: Bool)
     {
         let begun = NIODeadline.now()
-        let key = ModelReference(name: history.name.lowercased(), version: revision)
-        let (asked, refresh) = (hasKept ? upstream.withoutRetries : upstream, upstream.refreshInterval)
-        // With nothing to serve instead, each request tries again.
-        let outage = hasKept ? min(refresh, Limits.outageTime) : .zero
-        func wait<Key, Value>(for job: SharedWork<Key, Value>.Job) async throws -> Value {
-            let deadline =
-                patience.map { min(begun, job.begun) + TimeAmount($0) } ?? begun + TimeAmount(Limits.lookTime)
-            if let value = try await job.value(until: deadline) { return value }
+        let key = ModelReference(name: before.name.lowercased(), version: revision)
+        let job = try question(key, about: before.asked, to: upstream, hasKept: hasKept)
+        // With something to serve instead, the time counts from when the question was first asked.
+        let deadline =
+            hasKept ? min(begun, job.begun) + TimeAmount(Limits.branchTime) : begun + TimeAmount(Limits.lookTime)
+        guard let seen = try await job.value(until: deadline) else {
             throw Refusal(
                 .gatewayTimeout, "The upstream \(upstream) is slow, and the gateway keeps waiting for it. Try again.",
                 headers: ["Retry-After": "1"])
         }
-        let question = try branches.sightings.job(key) { outcome in
-            guard case .failure(let error) = outcome, (error as? HoldfastError)?.code != .notFound else {
-                return refresh
-            }
-            return outage
-        } work: { [self] in
-            try await attempt(key) { try await history.sighting(at: revision, in: asked, catalog, store) }.get()
+        // Keeps (2). The gateway may keep the model under a name that this caller may not pull.
+        guard let history = try await catalog.history(of: before.asked, as: caller), let mirror = history.mirror else {
+            throw Refusal.noModel(before.asked)
         }
-        let seen = try await wait(for: question)
-        // Somebody has learnt more since, and has deleted it.
-        if history.versions.contains(where: {
-            $0.isDeleted && $0.fetched?.revision == revision && $0.revision > seen.askedAt
-                && $0.fetchedCommit != seen.commit.sha
-        }),
-            seen.askedAt < history.home.revision
-        {
-            branches.sightings.forget(key)
-            return try await look(at: revision, in: upstream, history, hasKept: hasKept, within: patience, for: caller)
+        let ref = mirror.record.refs.first { $0.revision == revision }
+        // Another gateway may have learnt more since.
+        let commit = ref.flatMap { $0.movedAt > seen.askedAt ? $0.commit : nil } ?? seen.commit.sha
+        try mirror.record.requireUnblocked(seen.commit.sha, of: before.asked)
+        try mirror.record.requireUnblocked(commit, of: before.asked)
+        let isFresh = job.ended.map { $0 >= begun } == true
+        if let holder = try await FetchedModel(mirror, store: caller, catalog: catalog).holder(of: commit) {
+            return ((holder, history), isFresh)
         }
-        let isFresh = question.ended.map { $0 >= begun } == true
-        if let known = seen.listing(among: history.versions) { return (known, isFresh) }
-        let own = ModelReference(name: history.asked, version: "\(revision) \(seen.commit.sha)")
-        let keeping = try branches.listings.job(own) { outcome in
-            if case .failure = outcome { outage } else { .zero }
-        } work: { [self] in
-            let outcome = await attempt(key) {
-                try await seen.keep(
-                    for: history, from: asked, catalog, reader: caller, writer: store, keepsSpelling: false)
-            }
-            if case .failure = outcome, !hasKept { branches.sightings.forget(key) }
-            // Other commits may have brought all its files.
-            try completeLater(try outcome.get(), history)
-            return try outcome.get()
-        }
-        let listing: ModelVersion
-        do { listing = try await wait(for: keeping) } catch {
-            var refusal = Refusal(fetching: error)
-            refusal.hasUpstreamAnswered = true
-            throw refusal
-        }
-        // Another caller's rights may have chosen the model.
-        if listing.name != history.name, try await catalog.home(of: history.asked, as: caller)?.fetched != listing.name
-        {
+        guard mirror.name == seen.model else { throw Refusal.noModel(before.asked) }
+        // The listing has been evicted since.
+        branches.sightings.forget(key)
+        guard !isFresh else {
             throw Refusal(
-                .serviceUnavailable, "\(history.asked) is being fetched. Try again.", headers: ["Retry-After": "1"])
+                .serviceUnavailable, "\(before.asked) was evicted while it was fetched. Try again.",
+                headers: ["Retry-After": "1"])
         }
-        return (listing, true)
+        return try await look(at: revision, in: upstream, history, hasKept: hasKept, for: caller)
     }
 
-    /// Publishes the whole version if all files are there. A gateway may have died after the last one.
-    private func completeLater(_ listing: ModelVersion, _ history: History) throws {
-        _ = try branches.completions.job(listing.reference) { [self] in
-            let known = try await attempt(listing.reference) { try await read(listing, in: history, for: store) }.get()
-            await complete(known, of: FetchedModel(name: listing.name, store: store, catalog: catalog))
+    /// Asks the upstream and keeps its answer. Keeps (3).
+    private func question(_ key: ModelReference, about name: String, to upstream: Upstream, hasKept: Bool) throws
+        -> SharedWork<ModelReference, Sighting>.Job
+    {
+        let (asked, refresh) = (hasKept ? upstream.withoutRetries : upstream, upstream.refreshInterval)
+        return try branches.sightings.job(key) { outcome in
+            // With nothing to serve instead, each request tries again.
+            Self.isAnswer(outcome) ? refresh : hasKept ? min(refresh, Limits.outageTime) : .zero
+        } work: { [self] in
+            try await attempt(key) {
+                guard let history = try await catalog.history(of: name, as: store) else {
+                    throw HoldfastError(
+                        .notFound, "This gateway does not fetch \(name), because its own token may not pull that name.",
+                        details: [Upstream.codeDetail: "RepoNotFound"])
+                }
+                var seen = try await Sighting(of: history, at: key.version ?? Resolver.main, in: asked, catalog, store)
+                try await seen.keep(for: history, from: asked, catalog, store)
+                return seen
+            }.get()
         }
+    }
+
+    private static func isAnswer<Value>(_ outcome: Result<Value, any Error>) -> Bool {
+        guard case .failure(let error) = outcome else { return true }
+        return (error as? HoldfastError)?.code == .notFound
     }
 
     /// Whether the upstream answers for a file of this listing. That costs no call of its API.
-    private func canFetch(_ listing: ModelVersion, from upstream: Upstream, _ history: History, for caller: Store)
-        async throws -> Bool
-    {
-        let listed = try await read(listing, in: history, for: caller).listing
+    private func canFetch(_ held: Held, from upstream: Upstream, for caller: Store) async throws -> Bool {
+        let listed = try await read(held.holder, in: held.history, catalog, for: caller)
         guard let file = listed.files.first else { return true }
-        let probe = try branches.probes.job(ModelReference(name: listing.name, version: listed.commit)) { outcome in
+        let key = ModelReference(name: held.holder.name, version: listed.commit)
+        let probe = try branches.probes.job(key) { outcome in
             if case .failure = outcome { min(upstream.refreshInterval, Limits.outageTime) } else { .zero }
         } work: { [self] in
-            try await attempt(listing.reference) {
-                let name = try await history.upstreamName(at: upstream, catalog, store)
+            try await attempt(key) {
+                let name = try await held.history.upstreamName(at: upstream, catalog, store)
                 let address = UpstreamFile(upstream: upstream, name: name, commit: listed.commit, file: file).address
                 let head = try await upstream.send(.HEAD, to: address, followsRedirects: false).head
                 // A mirror may not know HEAD.
@@ -201,78 +194,5 @@ extension PullThrough {
         }
         // The job has logged its failure.
         return (try? await probe.value(until: probe.begun + TimeAmount(Limits.branchTime))) != nil
-    }
-
-    // MARK: Without the upstream
-
-    /// Lists the fetched branches, tags and pull requests by full name, with the commit that each serves.
-    func keptRefs(in history: History, for caller: Store) async throws -> [(name: String, commit: String)] {
-        let listings = history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }
-        let all = listings.compactMap { version -> (name: String, commit: String)? in
-            guard let revision = version.fetched?.revision, !version.commit.hasPrefix(revision) else { return nil }
-            return (revision.hasPrefix("refs/") ? revision : Resolver.branchPrefix + revision, version.commit)
-        }
-        var found: [(name: String, commit: String)] = []
-        for group in Dictionary(grouping: all, by: { Resolver.word(of: $0.name) }).values {
-            // A ref with one listing needs no lookup. That matters with thousands of branches.
-            if group.count == 1 { found += group }
-            for name in Set(group.map(\.name)) where group.count > 1 {
-                guard case .upstream(let kept) = history.meaning(of: name),
-                    let served = try await servable(kept, in: history, for: caller)
-                else { continue }
-                found.append((name, served.commit))
-            }
-        }
-        return found.sorted { $0.name < $1.name }
-    }
-
-    /// Keeps (5).
-    private func servable(_ kept: [ModelVersion], in history: History, for caller: Store) async throws -> ModelVersion?
-    {
-        guard kept.count > 1, let newest = kept.first, !history.hasWhole(newest) else { return kept.first }
-        let files = try await FetchedModel(name: newest.name, store: caller, catalog: catalog).keptFiles()
-        let stems = Set(files.map { String($0.version.prefix { $0 != "." }) })
-        let whole = kept.firstIndex(where: history.hasWhole)
-        let candidates = Array(kept.prefix((whole ?? kept.count) + 1))
-        let inputs: [String] = candidates.map(\.root) + stems.sorted()
-        let key = ByteBuffer(string: "\(newest.name) \(whole ?? -1) \(inputs.joined(separator: " "))").sha256
-        let job = try branches.choices.job(key) { outcome in
-            if case .success = outcome { Limits.choiceTime } else { .zero }
-        } work: { [self] in
-            try await choose(among: candidates, stems: stems, in: history, for: caller)
-        }
-        let index: Int? = try await job.value()
-        return candidates[index ?? 0]
-    }
-
-    /// The index of the commit to serve. Every commit counts, because another branch or a tag may have brought its files.
-    private func choose(among candidates: [ModelVersion], stems: Set<String>, in history: History, for caller: Store)
-        async throws -> Int
-    {
-        var chosen: (index: Int, holding: Resolver.Holding)?
-        for (index, version) in candidates.enumerated().reversed() {
-            let isWhole = history.hasWhole(version)
-            let listed: [HubSnapshot.File]
-            do {
-                listed =
-                    version.isPartial
-                    ? try await read(version, in: history, for: caller).listing.files
-                    : try await catalog.snapshot(of: version, as: caller).files
-            } catch {
-                // The branch must still load if an earlier commit has lost its listing.
-                guard index > 0, !isWhole, Refusal(error).isLoss else { throw error }
-                continue
-            }
-            let holding: Resolver.Holding = try await offThePool {
-                let held = listed.filter { isWhole || stems.contains(FetchedModel.stem(of: $0)) }
-                let kept: [String: UInt64] = Dictionary(held.map { ($0.path, $0.bytes) }) { $1 }
-                // A commit with a damaged file of tensors never gets a whole version, but Hub clients can load it.
-                let unfetched = listed.filter { $0.bytes > 0 && kept[$0.path] == nil }
-                return Resolver.Holding(kept: kept, unfetched: Set(unfetched.map(\.path)))
-            }
-            if let older = chosen, Resolver.servable(among: [holding, older.holding]) != 0 { continue }
-            chosen = (index, holding)
-        }
-        return chosen?.index ?? 0
     }
 }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import Logging
 internal import NIOCore
@@ -7,26 +8,20 @@ internal import Synchronization
 /// Serves the commits that were fetched from an upstream hub, and fetches what is missing if it has an upstream.
 ///
 /// Invariants:
-/// 1. Nothing is asked of the upstream before the caller's own store has just said that the name was never pushed. A
-///    caller that may not pull the name does not get that far. `Upstream.requireForeign` guards its organisation.
-/// 2. The caller's store reads, and the gateway's store writes. `sharedHistory` is the one exception.
+/// 1. Nothing is asked of the upstream before the cluster has just said that the name was never pushed.
+///    `Upstream.requireForeign` guards its organisation. For a caller that may not pull the name, no token goes upstream.
+/// 2. The caller's store reads, and the gateway's store writes. It writes only the cache: no version, and no ref of ours.
 /// 3. A client learns of a commit only when the cluster has its listing. So any gateway can answer its next request.
 /// 4. The work for the upstream belongs to no request. Requests join it, and may leave.
-/// 5. Whoever cannot fetch names no commit that lacks what an earlier commit of the branch had.
+/// 5. Whoever cannot fetch names only the commit that `FetchedModel.served` gives.
 final class PullThrough: Sendable {
-    /// A listing that was read, and how far this gateway has got with its whole version.
-    final class Known: Sendable {
-        let listing: Listing
-        let search = Mutex((missing: 0, pausedUntil: ContinuousClock.now))
-
-        init(_ listing: Listing) { self.listing = listing }
-    }
-
     private struct State {
-        /// By the model and `FetchedModel.stem`.
+        /// By the model and the file's entry.
         var fetches: [ModelReference: Fetch] = [:]
-        /// By the model and the root of the listing's version.
-        var listings: [ModelReference: Known] = [:]
+        /// By the model and the root of the listing's entry.
+        var listings: [ModelReference: Listing] = [:]
+        /// When the cluster was last told of an outage; nil if there is none.
+        var outageReported: ContinuousClock.Instant?
     }
 
     let store: Store
@@ -35,58 +30,73 @@ final class PullThrough: Sendable {
     /// The work of `PullThrough+Branches`.
     let branches = BranchWork()
     let doubts = Doubts()
-    private let directory: String
     let logger: Logger
+    private let directory: String
+    private let metrics: GatewayMetrics
     private let state = Mutex(State())
     private let runningFetches = Watched(0)
+    /// The reports of reads, by the model and the entry.
+    private let uses = SharedWork<ModelReference, Void>()
 
-    init(store: Store, upstream: Upstream?, directory: String, catalog: Catalog, logger: Logger) {
+    init(
+        store: Store, upstream: Upstream?, directory: String, catalog: Catalog, metrics: GatewayMetrics, logger: Logger
+    ) {
         self.store = store.withTimeout(milliseconds: Limits.callMilliseconds)
-        (self.upstream, self.directory, self.catalog, self.logger) = (upstream, directory, catalog, logger)
+        (self.upstream, self.directory, self.catalog) = (upstream, directory, catalog)
+        (self.metrics, self.logger) = (metrics, logger)
     }
 
-    /// The files of the commit whose listing this version keeps.
+    /// The files of the commit whose listing this entry keeps.
     ///
-    /// - Parameter headBy: when the answer to a download must begin.
-    func snapshot(of version: ModelVersion, in history: History, for caller: Store, headBy: NIODeadline) async throws
-        -> HubSnapshot
+    /// - Parameters:
+    ///   - catalog: that of the request, which may be stale.
+    ///   - headBy: when the answer to a download must begin.
+    func snapshot(
+        of entry: ModelVersion, in history: History, _ catalog: Catalog, for caller: Store, headBy: NIODeadline
+    )
+        async throws -> HubSnapshot
     {
-        let model = FetchedModel(name: version.name, store: caller, catalog: catalog)
-        let known: Known
-        do { known = try await read(version, in: history, for: caller) } catch { throw Refusal(reading: error) }
-        let commit = known.listing.commit
+        let model = FetchedModel(
+            name: entry.name, store: caller, catalog: catalog, imports: history.mirror?.imports ?? [])
+        let listing: Listing
+        do { listing = try await read(entry, in: history, catalog, for: caller) } catch {
+            throw Refusal(reading: error)
+        }
+        noteUse(of: MirrorRecord.listingEntry(of: listing.commit), in: history)
         var snapshot = HubSnapshot(
-            commit: commit, milliseconds: known.listing.milliseconds, files: known.listing.files,
-            open: { [self] in open($0, in: $1, of: model, known, history, headBy) }, message: Upstream.message)
-        (snapshot.card, snapshot.holder) = (ModelCard(labels: version.labels), model)
-        snapshot.openKept = { try await model.kept($0, of: commit, in: $1) }
+            commit: listing.commit, milliseconds: listing.milliseconds, files: listing.files,
+            open: { [self] in open($0, in: $1, of: model, listing, history, headBy) }, message: Upstream.message)
+        snapshot.holder = model
+        snapshot.openKept = { try await model.kept($0, of: listing.commit, in: $1) }
         return snapshot
     }
 
     // MARK: Listings
 
-    func read(_ version: ModelVersion, in history: History, for caller: Store) async throws -> Known {
-        let key = ModelReference(name: version.name, version: version.root)
+    /// If the cluster has lost the listing's bytes, the upstream gives them again.
+    func read(_ entry: ModelVersion, in history: History, _ catalog: Catalog, for caller: Store) async throws -> Listing
+    {
+        let key = ModelReference(name: entry.name, version: entry.root)
         if let known = state.withLock({ $0.listings[key] }) { return known }
         let listing: Listing
         do {
-            listing = try await FetchedModel(name: version.name, store: caller, catalog: catalog).read(version)
+            listing = try await FetchedModel(name: entry.name, store: caller, catalog: catalog).read(entry)
         } catch  where Refusal(error).isLoss {
             // Keeps (1) and (2).
-            guard let upstream, !history.wasPushed else { throw error }
-            listing = try await FetchedModel(name: version.name, store: store, catalog: catalog).read(
-                version, mendingFrom: (upstream, try await history.upstreamName(at: upstream, catalog, store)))
+            guard let upstream, !history.wasPushed, let commit = entry.fetchedCommit else { throw error }
+            let name = try await history.upstreamName(at: upstream, catalog, store)
+            listing = try await upstream.listing(of: try await upstream.commit(of: name, at: commit))
+            try await FetchedModel(name: entry.name, store: store, catalog: catalog).keep(listing)
         }
-        let known = Known(listing)
         state.withLock { state in
             while state.listings.count >= Limits.openVersionsMax
-                || state.listings.values.reduce(0, { $0 + $1.listing.files.count }) > Limits.openItemsMax
+                || state.listings.values.reduce(0, { $0 + $1.files.count }) > Limits.openItemsMax
             {
                 state.listings.remove(at: state.listings.startIndex)
             }
-            state.listings[key] = known
+            state.listings[key] = listing
         }
-        return known
+        return listing
     }
 
     // MARK: Files
@@ -108,13 +118,14 @@ final class PullThrough: Sendable {
 
     /// If the cluster turns out to have lost bytes of the file, this fetches it again and goes on where it was.
     private func open(
-        _ file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known, _ history: History,
+        _ file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ listing: Listing,
+        _ history: History,
         _ headBy: NIODeadline
     ) -> ByteSource {
-        let commit = known.listing.commit
+        let commit = listing.commit
         let fetched: @Sendable (Range<UInt64>) async throws -> ByteSource = {
             guard let kept = try await model.kept(file, of: commit, in: $0) else {
-                throw Refusal(.serviceUnavailable, "'\(file.path)' was deleted while it was fetched. Try again.")
+                throw Refusal(.serviceUnavailable, "'\(file.path)' was evicted while it was fetched. Try again.")
             }
             return kept
         }
@@ -123,10 +134,15 @@ final class PullThrough: Sendable {
         return ByteSource(next: { [self] in
             while true {
                 do {
-                    if source == nil, !isLost { source = try await model.kept(file, of: commit, in: rest) }
+                    if source == nil, !isLost, let kept = try await model.kept(file, of: commit, in: rest) {
+                        source = kept
+                        metrics.hits.add(1, ordering: .relaxed)
+                        noteUse(of: file.entry, in: history)
+                    }
                     if source == nil {
+                        metrics.misses.add(1, ordering: .relaxed)
                         let wanted = try await origin(of: file, in: commit, history, for: model.store)
-                        let running = try fetch(wanted, known, into: model.name, isLost: isLost)
+                        let running = try fetch(wanted, listing, into: model, isLost: isLost)
                         isOfOtherCommit = running.source.commit != commit
                         source = running.read(rest, headBy: headBy, kept: fetched)
                     }
@@ -165,12 +181,17 @@ final class PullThrough: Sendable {
         }
     }
 
-    private func fetch(_ source: UpstreamFile, _ known: Known, into name: String, isLost: Bool) throws -> Fetch {
-        let key = ModelReference(name: name, version: FetchedModel.stem(of: source.file))
+    private func fetch(_ source: UpstreamFile, _ listing: Listing, into read: FetchedModel, isLost: Bool) throws
+        -> Fetch
+    {
+        let model = FetchedModel(
+            name: read.name, store: store.withTimeout(milliseconds: Limits.pushMilliseconds), catalog: catalog,
+            imports: read.imports)
+        let key = ModelReference(name: model.name, version: source.file.entry)
         let fetch = Fetch(source, doubts: doubts) { [self] in
             _ = await attempt(key) {
-                try await FetchedModel(name: name, store: store, catalog: catalog)
-                    .recordWrongBytes(of: source.file, in: known.listing)
+                try await FetchedModel(name: model.name, store: store, catalog: catalog).recordWrongBytes(
+                    of: source.file)
             }
         }
         let running = try state.withLock { state -> Fetch? in
@@ -181,26 +202,25 @@ final class PullThrough: Sendable {
         }
         if let running { return running }
         Task {
-            let model = FetchedModel(
-                name: name, store: store.withTimeout(milliseconds: Limits.pushMilliseconds), catalog: catalog)
             let outcome = await attempt(key) {
                 try await runningFetches.take(
                     below: source.file.bytes > Limits.smallFetchBytesMax ? Limits.largeFetchesMax : Limits.fetchesMax)
                 defer { runningFetches.update { $0 -= 1 } }
-                try await fetch.run(of: known.listing, isLost: isLost, into: model, spoolingIn: directory)
+                try await fetch.run(isLost: isLost, into: model, spoolingIn: directory)
             }
             if case .success = outcome {
-                // Whoever has downloaded all files finds the whole version, unless making that takes long.
+                metrics.fetchedBytes.add(source.file.bytes, ordering: .relaxed)
+                // Whoever has downloaded a commit finds it at every node, unless finding that out takes long.
                 let isDone = Watched(false)
                 Task {
-                    await complete(known, of: model, isLost: isLost)
+                    _ = await attempt(key) { try await model.advanceRefs(to: listing) }
                     isDone.update { $0 = true }
                 }
                 _ = await attempt(key) {
-                    try await isDone.wait(until: .now() + TimeAmount(Limits.wholeVersionTime)) { $0 }
+                    try await isDone.wait(until: .now() + TimeAmount(Limits.advanceTime)) { $0 }
                 }
             } else {
-                branches.noteFailure(of: ModelReference(name: name, version: source.commit))
+                branches.noteFailure(of: ModelReference(name: model.name, version: source.commit))
                 await fetch.report(outcome)
             }
             state.withLock {
@@ -211,27 +231,45 @@ final class PullThrough: Sendable {
         return fetch
     }
 
-    /// Publishes the whole version if every file is there. Its files are served without it, so a failure is only logged.
-    ///
-    /// - Parameter isLost: publishes it again, because its own list of files may be lost too.
-    func complete(_ known: Known, of model: FetchedModel, isLost: Bool = false) async {
-        let (listing, search) = (known.listing, known.search.withLock { $0 })
-        guard search.pausedUntil <= .now || isLost, !listing.files.isEmpty else { return }
-        let outcome = await attempt(ModelReference(name: model.name, version: listing.commit)) {
-            // The file that was missing the last time usually still is, so each file costs few questions.
-            let (places, missing) = try await model.places(in: listing, from: search.missing)
-            if let missing { return known.search.withLock { $0.missing = missing } }
-            if try await model.whole(listing.commit) == nil || isLost {
-                _ = try await model.publishWhole(listing, from: places)
-            }
+    // MARK: Reports
+
+    /// Tells the cluster that an entry is in use, so that a quota evicts others first. No read waits for that.
+    private func noteUse(of entry: String, in history: History) {
+        guard history.isCurrent, let name = history.mirror?.name else { return }
+        // If too many reports are under way, the entry's next read makes this one.
+        _ = try? uses.job(ModelReference(name: name, version: entry), keeping: { _ in Limits.useTime }) { [self] in
+            await report("a read") { try await store.changeMirror(of: name, [.use(entries: [entry])]) }
         }
-        if case .failure = outcome { known.search.withLock { $0.pausedUntil = .now + Limits.wholeVersionPause } }
+    }
+
+    /// Tells the cluster when an outage begins or ends, and again while it lasts.
+    private func noteOutage() {
+        guard let upstream else { return }
+        let reason = upstream.outage
+        let isDue = state.withLock { state in
+            let last = state.outageReported
+            guard reason == nil ? last != nil : last.map({ .now > $0 + Limits.outageTime }) != false else {
+                return false
+            }
+            state.outageReported = reason == nil ? nil : .now
+            return true
+        }
+        guard isDue else { return }
+        Task { await report("an outage") { try await store.reportOutage(of: upstream.description, reason: reason) } }
+    }
+
+    private func report(_ what: String, _ send: () async throws -> Void) async {
+        do { try await send() } catch {
+            logger.info(
+                "The cluster has not taken the report of \(what).", metadata: ["reason": "\(Refusal(error).message)"])
+        }
     }
 
     /// Logs a failure, because no request may be left to hear of it.
     func attempt<Value>(_ what: ModelReference, _ work: () async throws -> Value) async -> Result<
         Value, any Error
     > {
+        defer { noteOutage() }
         do {
             return .success(try await work())
         } catch {
@@ -247,20 +285,11 @@ final class PullThrough: Sendable {
 }
 
 extension Refusal {
-    /// True if the upstream is down or lacks the revision. A write may then use the commits that the cluster has.
-    var leavesChoiceToCluster: Bool {
-        !hasUpstreamAnswered && !headers.contains(name: "Retry-After")
-            && [.notFound, .serviceUnavailable].contains(status)
-    }
-
     /// The refusal for an error of the upstream, or of the gateway's own store. Only the upstream's word makes a 404.
     init(fetching error: any Error) {
         guard let error = error as? HoldfastError else { self.init(error); return }
         self.init(error)
         code = error.details[Upstream.codeDetail]
-        hasUpstreamAnswered = [Retries.busyDetail, Retries.waitDetail, Upstream.statusDetail].contains {
-            error.details[$0] != nil
-        }
         if let seconds = error.details[Retries.waitDetail] {
             headers.add(name: "Retry-After", value: seconds)
             // Hub clients wait only for this status, and read the time from this header.

@@ -11,29 +11,30 @@ extension Upstream {
     public struct Fetched: Sendable {
         /// The upstream's commit.
         public var commit: String
-        /// How many of its files were wanted. The cluster has them all.
-        public var files: Int
-        /// The bytes of these files.
-        public var bytes: UInt64
-        /// The part of `bytes` that the cluster lacked.
-        public var newBytes: UInt64
-        /// The whole version; nil while the cluster lacks some files of the commit.
-        public var whole: PushResult?
-        /// Whether readers of the branch or tag get another commit now. The cluster may have had that commit already.
-        public var hasMoved: Bool
+        /// The version. Its `newBytes` are those that the cluster lacked.
+        public var result: PushResult
+        /// The ref that has moved to the version, if any. The cluster may have had the version already.
+        public var movedRef: String?
+        /// Why the branch or the tag has got no ref of its name, although a ref can have that name.
+        public var refusal: HoldfastError?
     }
 
-    /// Fetches a model ahead of time, as a gateway would. Every gateway then serves it under the upstream's commit.
-    /// Each file is kept by itself, so a second call fetches only what the first one has left.
+    /// Imports a commit as a version of the model of the same name. It fetches only the files that the cache lacks, and
+    /// keeps each one there, so a second call goes on where the first one has stopped.
+    ///
+    /// The version of a whole commit is named after it, and has its ID. A selection has a name and an ID of its own.
+    /// In a second step, an import of `main` sets `latest`. Another branch or tag becomes a ref if its name is free.
     ///
     /// - Parameters:
     ///   - revision: a branch, a tag or a commit.
-    ///   - allowIncomplete: as in `PushOptions`, for the version of the whole commit.
-    ///   - isWanted: says by its path whether a file is fetched.
-    /// - Throws: `notFound`, `preconditionFailed` if somebody has pushed the name, and the errors of a push.
+    ///   - allowIncomplete: as in `PushOptions`.
+    ///   - isWanted: says by its path whether a file belongs to the version.
+    ///   - admit: may refuse the selection before any file is fetched.
+    /// - Throws: `notFound`, `preconditionFailed` if somebody has pushed the name, `permissionDenied` for what is
+    ///   blocked, and the errors of a push.
     public func fetch(
         _ name: String, at revision: String = "main", into store: Store, allowIncomplete: Bool = false,
-        where isWanted: (String) -> Bool = { _ in true },
+        where isWanted: (String) -> Bool = { _ in true }, admit: () throws -> Void = {},
         progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> Fetched {
         let revision = Resolver.spelling(of: revision)
@@ -42,61 +43,26 @@ extension Upstream {
                 throw HoldfastError(
                     .invalidArgument, "No model here can be called \(name). Give it another name with --as.")
             }
-            let catalog = Catalog()
-            guard let history = try await catalog.history(of: name, as: store, forFetching: true) else {
-                throw HoldfastError(.permissionDenied, "An import needs the rights to pull and to push \(name).")
-            }
-            guard !history.wasPushed else {
-                let pushed = history.home.pushed.first ?? name
-                throw HoldfastError(
-                    .preconditionFailed,
-                    "Somebody has pushed \(pushed), so it is not fetched. To push the upstream's files as a new version, "
-                        + "add --as \(pushed)")
-            }
-            let source = try await history.upstreamName(at: upstream, catalog, store)
-            var pinned: ModelVersion?
-            if Catalog.isCommit(revision), case .version(let found) = history.meaning(of: revision), found.isPartial {
-                pinned = found
-            }
-            let version =
-                if let pinned { pinned } else {
-                    try await history.sighting(at: revision, in: upstream, catalog, store).keep(
-                        for: history, from: upstream, catalog, reader: store, writer: store, keepsSpelling: true)
-                }
-            let model = FetchedModel(name: version.name, store: store, catalog: catalog)
-            let listing = try await model.read(version, mendingFrom: (upstream, source))
+            let (model, listing, source) = try await upstream.keepListing(of: name, at: revision, in: store)
             let wanted = try Self.files(of: name, in: listing, where: isWanted)
-            let newBytes = try await upstream.keep(
-                wanted, of: listing, named: version.fetched?.upstreamName ?? source, in: model, progress: progress)
-            let (places, missing) = try await model.places(in: listing)
-            // A failover or a deletion may have taken what was kept a moment ago.
-            let listed = try await store.version(version.version, of: version.name)
-            var isKept = listed?.isDeleted == false && listed?.labels == version.labels
-            for file in wanted where missing != nil && isKept && file.bytes > 0 {
-                isKept = try await model.place(of: file, in: listing.commit) != nil
-            }
-            guard isKept else {
-                throw HoldfastError(.unavailable, "Files of \(name) were lost or deleted during the import. Try again.")
-            }
-            var whole: PushResult?
-            do {
-                if missing == nil {
-                    whole = try await model.publishWhole(listing, from: places, allowIncomplete: allowIncomplete)
+            try admit()
+            let newBytes = try await upstream.keep(wanted, of: listing, named: source, in: model, progress: progress)
+            try await model.advanceRefs(to: listing)
+            let files = try await upstream.sources(of: wanted, in: listing.commit, named: source, cachedIn: model)
+            var result = try await model.publish(files, of: listing, allowIncomplete: allowIncomplete)
+            result.newBytes = newBytes
+            var fetched = Fetched(commit: listing.commit, result: result)
+            do throws(HoldfastError) {
+                fetched.movedRef = try await store.setRef(for: revision, to: result.model)
+            } catch {
+                let isRefused = [.preconditionFailed, .alreadyExists, .permissionDenied].contains(error.code)
+                guard isRefused, revision != Resolver.main else {
+                    let message = "\(result.model.reference) is imported, but no ref was set. \(error.message)"
+                    throw HoldfastError(error.code, message, details: error.details)
                 }
-            } catch let error as HoldfastError
-                where error.details["fault"] != nil && error.details["file"].map(isWanted) == false
-            {
-                // The caller's patterns exclude the damaged file, so a partial import is what the caller has asked for.
+                fetched.refusal = error
             }
-            whole?.newBytes = newBytes
-            var hasMoved = false
-            if case .upstream(let kept) = history.meaning(of: revision) {
-                hasMoved = kept.first.map { $0.fetchedCommit != listing.commit } ?? (revision == Resolver.main)
-            }
-            return Fetched(
-                commit: listing.commit, files: wanted.count, bytes: wanted.reduce(0) { $0 + $1.bytes },
-                newBytes: newBytes,
-                whole: whole, hasMoved: hasMoved)
+            return fetched
         }
     }
 
@@ -106,26 +72,79 @@ extension Upstream {
     public func files(
         of name: String, at revision: String = "main", where isWanted: (String) -> Bool = { _ in true }
     ) async throws(HoldfastError) -> (commit: String, files: [FileSource]) {
-        let found = try await labelledFiles(of: name, at: revision, where: isWanted)
+        let found = try await labelledFiles(of: name, at: revision, cachedIn: nil, where: isWanted)
         return (found.commit, found.files)
     }
 
-    /// The same, with the labels that keep the upstream's commit and task.
-    package func labelledFiles(of name: String, at revision: String, where isWanted: (String) -> Bool)
-        async throws(HoldfastError) -> (commit: String, files: [FileSource], labels: [String: String])
-    {
+    /// The same, with the labels that tell the upstream's commit and task.
+    ///
+    /// - Parameter store: its blocks hold, and its cache gives the files that it has.
+    package func labelledFiles(
+        of name: String, at revision: String, cachedIn store: Store?, where isWanted: (String) -> Bool
+    ) async throws(HoldfastError) -> (commit: String, files: [FileSource], labels: [String: String]) {
         let revision = Resolver.spelling(of: revision)
         return try await importing(name, at: revision) { upstream in
             let commit = try await upstream.commit(of: name, at: revision)
-            let listing = try await upstream.listing(of: commit)
-            let sources = try Self.files(of: name, in: listing, where: isWanted).map { file in
-                FileSource(path: file.path, bytes: file.bytes, sha256: file.sha256) {
-                    await UpstreamFile(upstream: upstream, name: commit.name, commit: commit.sha, file: file)
-                        .resumable()
-                }
+            var model: FetchedModel?
+            let catalog = Catalog(acceptsStandby: false)
+            for name in Set([name, commit.name]) {
+                guard let store, let mirror = try await catalog.history(of: name, as: store)?.mirror else { continue }
+                try mirror.record.requireUnblocked(commit.sha, of: name)
+                model = FetchedModel(mirror, store: store, catalog: catalog)
             }
-            return (listing.commit, sources, commit.card.lastingLabels.merging(["hf-commit": listing.commit]) { $1 })
+            let wanted = try Self.files(of: name, in: try await upstream.listing(of: commit), where: isWanted)
+            let sources = try await upstream.sources(of: wanted, in: commit.sha, named: commit.name, cachedIn: model)
+            return (commit.sha, sources, commit.card.labels(importing: commit.sha))
         }
+    }
+
+    /// Sees to it that the cache has the listing of a revision. `source` is what the upstream calls the model.
+    private func keepListing(of name: String, at revision: String, in store: Store) async throws -> (
+        model: FetchedModel, listing: Listing, source: String
+    ) {
+        let catalog = Catalog(acceptsStandby: false)
+        func find() async throws -> (history: History, model: FetchedModel) {
+            guard let history = try await catalog.history(of: name, as: store) else {
+                throw HoldfastError(.permissionDenied, "An import needs the rights to pull and to push \(name).")
+            }
+            let imports = history.mirror?.imports ?? []
+            return (history, FetchedModel(name: history.name, store: store, catalog: catalog, imports: imports))
+        }
+        let (before, known) = try await find()
+        let source = try await before.upstreamName(at: self, catalog, store)
+        try before.mirror?.record.requireUnblocked(revision, of: name)
+        // A commit that the cache has needs no upstream.
+        if Catalog.isCommit(revision), try await known.listing(of: revision) != nil {
+            return (known, try await known.listing(of: Commit(name: source, sha: revision), from: self).listing, source)
+        }
+        var seen = try await Sighting(of: before, at: revision, in: self, catalog, store)
+        try await seen.keep(for: before, from: self, catalog, store)
+        let (history, model) = try await find()
+        try history.mirror?.record.requireUnblocked(seen.commit.sha, of: name)
+        return (model, try await model.listing(of: seen.commit, from: self).listing, seen.commit.name)
+    }
+
+    /// The files for a push. Those that the cluster has move no bytes, and the others come from the upstream.
+    private func sources(
+        of files: [HubSnapshot.File], in commit: String, named name: String, cachedIn model: FetchedModel?
+    ) async throws -> [FileSource] {
+        let places = try await model?.places(of: files, in: commit)
+        var (sources, holders) = ([FileSource](), [String: Model]())
+        for (index, file) in files.enumerated() {
+            guard let model, let place = places?[index] else {
+                sources.append(
+                    FileSource(path: file.path, bytes: file.bytes, sha256: file.sha256) {
+                        await UpstreamFile(upstream: self, name: name, commit: commit, file: file).resumable()
+                    })
+                continue
+            }
+            let (_, path) = try await model.open(file, at: place)
+            let word = place.version.version
+            let holder = if let known = holders[word] { known } else { try await model.store.open(place.version) }
+            holders[word] = holder
+            sources.append(FileSource(path: file.path, copying: path, of: holder))
+        }
+        return sources
     }
 
     /// Checks the arguments, and gives `work` an upstream with more patience.
@@ -160,21 +179,22 @@ extension Upstream {
         _ files: [HubSnapshot.File], of listing: Listing, named name: String, in model: FetchedModel,
         progress: (@Sendable (TransferProgress) -> Void)?
     ) async throws -> UInt64 {
-        var stems: Set<String> = []
-        let distinct = files.filter { $0.bytes > 0 && stems.insert(FetchedModel.stem(of: $0)).inserted }
+        var entries: Set<String> = []
+        let distinct = files.filter { $0.bytes > 0 && entries.insert($0.entry).inserted }
         let meter = Meter(totalBytes: distinct.reduce(0) { $0 + $1.bytes }, tell: progress)
         return try await withThrowingTaskGroup(of: UInt64.self) { group in
             var newBytes: UInt64 = 0
             for (index, file) in distinct.enumerated() {
                 if index >= Limits.importFetchesMax { newBytes += try await group.next() ?? 0 }
                 group.addTask {
-                    let place = try await model.place(of: file, in: listing.commit)
-                    if let place, try await !model.hasLost(file, at: place) {
+                    let place = try await model.places(of: [file], in: listing.commit)[0]
+                    if let place, try await !model.hasLost(file, of: listing.commit, at: place) {
                         meter.note(file.bytes, of: index, wasPresent: true)
                         return 0
                     }
                     return try await model.keep(
-                        file, of: listing, isLost: place != nil, progress: { meter.note($0.doneBytes, of: index) }
+                        file, of: listing.commit, isLost: place != nil,
+                        progress: { meter.note($0.doneBytes, of: index) }
                     ) {
                         await UpstreamFile(upstream: self, name: name, commit: listing.commit, file: file).resumable()
                     }

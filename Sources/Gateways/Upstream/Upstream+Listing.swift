@@ -15,6 +15,8 @@ extension Upstream {
         var card = ModelCard()
         /// How many files the commit has at least.
         var files = 0
+        /// Whether the Hub says that the model is private or gated.
+        var isRestricted = false
     }
 
     /// Whether a repository of the Hub can have this name. The rules are those of `huggingface_hub`.
@@ -43,13 +45,24 @@ extension Upstream {
         struct Answer: Decodable {
             struct Sibling: Decodable {}
 
+            /// `false`, or anything else, such as `"manual"`.
+            struct Switch: Decodable {
+                let isOn: Bool
+
+                init(from decoder: any Decoder) {
+                    isOn = (try? decoder.singleValueContainer().decode(Bool.self)) ?? true
+                }
+            }
+
             var sha: String
             var id, lastModified, pipelineTag, libraryName: String?
             var tags: [String]?
             var siblings: [Sibling]?
+            var gated, `private`: Switch?
 
             enum CodingKeys: String, CodingKey {
                 case sha, id, lastModified, pipelineTag = "pipeline_tag", libraryName = "library_name", tags, siblings
+                case gated, `private`
             }
         }
         let found = try await read(Answer.self, of: name, "revision/\(revision.percentEncoded())", at: revision)
@@ -61,7 +74,7 @@ extension Upstream {
         return Commit(
             name: own, sha: found.sha, lastModified: found.lastModified,
             card: ModelCard(task: found.pipelineTag, library: found.libraryName, tags: found.tags ?? []),
-            files: found.siblings?.count ?? 0)
+            files: found.siblings?.count ?? 0, isRestricted: found.gated?.isOn == true || found.private?.isOn == true)
     }
 
     /// The branches and tags of a model.

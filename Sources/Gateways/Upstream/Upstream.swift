@@ -27,6 +27,9 @@ public struct Upstream: Sendable, CustomStringConvertible {
     public var allowedNames: [String] = []
     /// A gateway remembers for so long what a branch names.
     public var refreshInterval = Duration.seconds(60)
+    /// Whether every token of the cluster may read the models that this hub gives without a token. At first it is true
+    /// only for https://huggingface.co. Leave it off for a hub that only its network protects.
+    public var isPublic: Bool
     /// Where an import keeps what has arrived of a large file, so that the next one goes on there. Nil for nowhere.
     public var spoolDirectory: String?
 
@@ -40,6 +43,9 @@ public struct Upstream: Sendable, CustomStringConvertible {
     private var token: String?
     /// Until when the upstream wants to be left alone, and the status with which it has said so.
     private var pause = Watched((until: ContinuousClock.now, status: HTTPResponseStatus.ok))
+    /// The same for requests without the token.
+    private let anonymousPause = Watched((until: ContinuousClock.now, status: HTTPResponseStatus.ok))
+    private let lastFailure = Watched<String?>(nil)
     private let trust: Authorities
     private let environment: [String: String]
 
@@ -75,6 +81,7 @@ public struct Upstream: Sendable, CustomStringConvertible {
                 "Cannot read the certificates of \(bundle ?? "the system"). Let SSL_CERT_FILE name a PEM file.")
         }
         (self.base, self.token, self.environment) = (base, words.first.map(String.init), environment)
+        isPublic = "\(base.origin)\(base.target)".lowercased() == "https://huggingface.co"
         _ = try route(to: base.origin)
     }
 
@@ -105,9 +112,15 @@ public struct Upstream: Sendable, CustomStringConvertible {
     /// The same without its token. The Hub counts such requests apart.
     var anonymous: Upstream {
         var anonymous = self
-        (anonymous.token, anonymous.pause) = (nil, Watched((.now, .ok)))
+        (anonymous.token, anonymous.pause) = (nil, anonymousPause)
         return anonymous
     }
+
+    /// The same for the requests of a model.
+    var withoutToken: Upstream { token == nil ? self : anonymous }
+
+    /// Why the last request has got no answer, or a status from 500 on; nil if it has got another one.
+    var outage: String? { lastFailure.value }
 
     /// Throws unless `allowedNames` has this name.
     func requireAllowed(_ name: String) throws(HoldfastError) {
@@ -162,9 +175,17 @@ public struct Upstream: Sendable, CustomStringConvertible {
             ]
             if let token, address.origin == base.origin { headers.add(name: "Authorization", value: "Bearer \(token)") }
             headers.add(contentsOf: extra)
-            var answer = try await UpstreamAnswer(
-                method, to: address, headers: headers, body: body, by: try route(to: address.origin), of: client,
-                patience: patience.silence)
+            var answer: UpstreamAnswer
+            do throws(HoldfastError) {
+                answer = try await UpstreamAnswer(
+                    method, to: address, headers: headers, body: body, by: try route(to: address.origin), of: client,
+                    patience: patience.silence)
+            } catch {
+                if !Task.isCancelled { lastFailure.update { $0 = error.message } }
+                throw error
+            }
+            let code = answer.head.status.code
+            lastFailure.update { $0 = code >= 500 && code != 501 ? "It answers \(code)." : nil }
             if case let status = answer.head.status, status == .tooManyRequests || status == .serviceUnavailable {
                 let seconds = Retries.seconds(namedIn: answer.head)
                 if let seconds { pause.update { $0 = (max($0.until, .now + .seconds(seconds)), status) } }

@@ -120,7 +120,7 @@ struct UpstreamFile: AsyncSequence, Sendable {
         HoldfastError(
             .corrupted,
             "The upstream \(upstream) has sent '\(file.path)' of \(name) with another \(what) than it lists, so the "
-                + "file was not kept. Try again. If its listing was wrong, delete that commit here first.",
+                + "file was not kept. Try again. If its listing was wrong, remove that with 'holdfast model evict'.",
             details: [Self.wrongDetail: what])
     }
 }

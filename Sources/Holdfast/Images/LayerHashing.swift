@@ -28,7 +28,9 @@ final class LayerHashing: Sendable {
     private let state = Mutex(State())
 
     /// Nil if they are not known at the deadline. Without a deadline, no pass begins.
-    func digests(of version: ModelVersion, _ parts: NodeParts, until deadline: NIODeadline?)
+    ///
+    /// - Parameter keeps: whether a new pass has the cluster keep its digests, which needs a quorum.
+    func digests(of version: ModelVersion, _ parts: NodeParts, until deadline: NIODeadline?, keeps: Bool)
         async throws(HoldfastError) -> [Digest]?
     {
         let key = SHA256.digest(of: Array("\(version.name) \(version.root)".utf8))
@@ -37,7 +39,7 @@ final class LayerHashing: Sendable {
         guard let deadline else { return nil }
         let pass = state.withLock { state in
             guard state.running[key] == nil, state.running.count < Self.runningMax else { return state.running[key] }
-            let pass = Task { await self.pass(key, version, parts) }
+            let pass = Task { await self.pass(key, version, parts, keeps: keeps) }
             state.running[key] = pass
             parts.chunks.cancelAtStop(pass)
             return pass
@@ -58,7 +60,7 @@ final class LayerHashing: Sendable {
         }
     }
 
-    private func pass(_ key: Digest, _ version: ModelVersion, _ parts: NodeParts) async -> Result<
+    private func pass(_ key: Digest, _ version: ModelVersion, _ parts: NodeParts, keeps: Bool) async -> Result<
         [Digest], HoldfastError
     > {
         let result = await Result.of { () async throws(HoldfastError) -> [Digest] in
@@ -70,10 +72,10 @@ final class LayerHashing: Sendable {
                     digests += kept
                 } else {
                     digests.append(try await layer.digest(reading: model))
-                    await Self.keep(digests.suffix(1), as: own, parts)
+                    if keeps { await Self.keep(digests.suffix(1), as: own, parts) }
                 }
             }
-            await Self.keep(digests, as: key, parts)
+            if keeps { await Self.keep(digests, as: key, parts) }
             return digests
         }
         state.withLock { state in

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Foundation
 internal import Gateways
 internal import Holdfast
@@ -6,22 +7,14 @@ internal import Holdfast
 extension ModelImport {
     static let scheme = "hf://"
 
-    /// What is printed as JSON if the cluster has only some files of the commit.
-    private struct PartDocument: Encodable {
-        var name: String
-        var commit: String
-        var files: Int
-        var bytes: UInt64
-        var newBytes: UInt64
-    }
-
     /// Fetches the named models from the Hub.
     func fetch() async throws {
         let environment = ProcessInfo.processInfo.environment
         // After `holdfast env`, the variable names this cluster.
         let isOwn = environment["HF_TOKEN"].flatMap { Token(presented: $0) } != nil
         let mirror = environment["HF_ENDPOINT"].flatMap { isOwn || $0.isEmpty ? nil : $0 }
-        var hub = try Upstream(url: upstream ?? mirror ?? "https://huggingface.co", for: global)
+        var hub = try Upstream(
+            url: upstream ?? mirror ?? "https://huggingface.co", isPublic: upstreamPublic, for: global)
         // Only loopback may use http://, and `holdfast gateway` listens there.
         if upstream == nil, let mirror, mirror.hasPrefix("http://") {
             StandardError.line(
@@ -46,11 +39,14 @@ extension ModelImport {
                     unmatched.removeAll { $1.wants(path) }
                     return patterns.wants(path)
                 }
-                if let reference {
-                    let found = try await hub.labelledFiles(of: name, at: revision, where: wants)
+                func admit() throws {
                     var wholeness = Wholeness()
                     wholeness.note(unusedIncludes: unmatched.map(\.0))
                     if !incomplete.isAllowed, let refusal = wholeness.refusal { throw refusal }
+                }
+                if let reference {
+                    let found = try await hub.labelledFiles(of: name, at: revision, cachedIn: store, where: wants)
+                    try admit()
                     var options = PushOptions(
                         version: reference.version, message: Upstream.message, labels: found.labels)
                     options.allowsCredentials = true  // The upstream has published these files already.
@@ -64,13 +60,10 @@ extension ModelImport {
                     let fetched = try await Progress.showing("import \(name)", json: global.json) { progress in
                         try await hub.fetch(
                             name, at: revision, into: store, allowIncomplete: incomplete.isAllowed, where: wants,
+                            admit: admit,
                             progress: { progress.update($0) })
                     }
-                    if let whole = fetched.whole {
-                        report(whole, hasMoved: fetched.hasMoved)
-                    } else {
-                        report(part: fetched, of: name)
-                    }
+                    report(fetched, at: revision)
                 }
                 for (pattern, _) in unmatched {
                     StandardError.line("Warning: No file of \(name) matches --include '\(pattern)'.")
@@ -79,15 +72,17 @@ extension ModelImport {
         }
     }
 
-    private func report(part: Upstream.Fetched, of name: String) {
-        if global.json {
-            return StandardOutput.json(
-                PartDocument(
-                    name: name, commit: part.commit, files: part.files, bytes: part.bytes, newBytes: part.newBytes))
+    private func report(_ fetched: Upstream.Fetched, at revision: String) {
+        let version = fetched.result.model
+        report(fetched.result, hasMoved: fetched.movedRef != nil)
+        if let ref = fetched.movedRef, !global.json {
+            StandardOutput.line("\(version.name)@\(ref) names this version now, also for Hub clients")
         }
-        StandardOutput.line("imported a part of \(name)@\(part.commit): \(Units.files(part.files, bytes: part.bytes))")
-        StandardError.line(
-            "Note: Hub clients get these files from every gateway if they name this commit. Without the upstream, a "
-                + "branch may stay at an older commit that has more files. To make a version of them, add --as NAME.")
+        if let refusal = fetched.refusal {
+            let ref = Resolver.word(of: revision)
+            StandardError.line(
+                "Note: \(version.name)@\(ref) does not name this version. \(refusal.message) To move an alias, type: "
+                    + Shell.command(["model", "alias", "set", version.name, ref, version.version]))
+        }
     }
 }

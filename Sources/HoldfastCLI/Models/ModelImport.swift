@@ -12,9 +12,10 @@ struct ModelImport: AsyncParsableCommand {
             Without a name, it lists the models in the cache. A model keeps its name, unless --as gives another. The \
             cache stays as it is.
 
-            Only hf://ORG/NAME[@REVISION] is downloaded, with the token in HOLDFAST_UPSTREAM_TOKEN. Its version is \
-            the Hub's commit, and every gateway serves it. It waits for a busy or silent Hub for --timeout, or else a \
-            minute. After a failure, the next import goes on where this one has stopped.
+            Only hf://ORG/NAME[@REVISION] is downloaded, with the token in HOLDFAST_UPSTREAM_TOKEN. It becomes a \
+            version, and an import of main sets latest. Hub clients then get that version until the next import. \
+            It waits for a busy or silent Hub for --timeout, or else a minute. After a failure, the next import \
+            goes on where this one has stopped.
 
             Example:
               holdfast model import
@@ -38,6 +39,8 @@ struct ModelImport: AsyncParsableCommand {
             "The Hub for hf:// (default: HF_ENDPOINT unless HF_TOKEN is a Holdfast token, or https://huggingface.co).",
             valueName: "url"))
     var upstream: String?
+    @Flag(inversion: .prefixedNo, help: Upstream.publicHelp)
+    var upstreamPublic: Bool?
     @Option(name: .customLong("as"), help: ArgumentHelp("Publish it as NAME or NAME@VERSION.", valueName: "model"))
     var target: String?
     @OptionGroup
@@ -53,7 +56,9 @@ struct ModelImport: AsyncParsableCommand {
             throw ValidationError("--revision and --as are for one model. Give exactly one name.")
         }
         let remote = names.filter { $0.hasPrefix(Self.scheme) }
-        if remote.isEmpty, upstream != nil { throw ValidationError("--upstream is for names like hf://ORG/NAME.") }
+        if remote.isEmpty, upstream != nil || upstreamPublic != nil {
+            throw ValidationError("--upstream is for names like hf://ORG/NAME.")
+        }
         if !remote.isEmpty, remote.count < names.count || cache != nil {
             throw ValidationError(
                 "Import from hf:// or from the cache, but not from both. Each pattern needs its own --include or --exclude."

@@ -15,9 +15,10 @@ struct GatewayCommand: AsyncParsableCommand {
             programs at the gateway, with your token. A request without a token gets 401, unless \
             --anonymous opens its model. The gateway keeps working when a node fails. Stop it with Ctrl-C or SIGTERM.
 
-            With --upstream, the gateway fetches models of organisations that have pushed none, and keeps them. Set \
+            With --upstream, the gateway fetches models of organisations that have pushed none, and caches them. Set \
             HOLDFAST_UPSTREAM_TOKEN for gated models, and --timeout for a mirror that is silent for over 7 s. \
-            Reads of public data sets pass through. Uploads wait in TMPDIR, or else in /var/tmp.
+            Reads of public data sets pass through. Uploads wait in TMPDIR, or else in /var/tmp. \
+            /metrics has figures for Prometheus.
 
             Example:
               holdfast gateway --listen 127.0.0.1:7080
@@ -32,6 +33,8 @@ struct GatewayCommand: AsyncParsableCommand {
     var anonymous: [String] = []
     @Option(help: ArgumentHelp("A hub to fetch from, such as https://huggingface.co.", valueName: "url"))
     var upstream: String?
+    @Flag(inversion: .prefixedNo, help: Upstream.publicHelp)
+    var upstreamPublic: Bool?
     @Option(
         help: ArgumentHelp(
             "Fetch only names that match, such as 'meta-llama/*'. An organisation that it spells out is fetched even "
@@ -91,10 +94,10 @@ struct GatewayCommand: AsyncParsableCommand {
 
     private func makeUpstream() throws -> Upstream? {
         guard let url = upstream else {
-            if upstreamAllow.isEmpty, upstreamRefresh == nil { return nil }
-            throw Failure.usage("--upstream-allow and --upstream-refresh need --upstream URL.")
+            if upstreamAllow.isEmpty, upstreamRefresh == nil, upstreamPublic == nil { return nil }
+            throw Failure.usage("--upstream-allow, --upstream-public and --upstream-refresh need --upstream URL.")
         }
-        var upstream = try Upstream(url: url, for: global)
+        var upstream = try Upstream(url: url, isPublic: upstreamPublic, for: global)
         upstream.allowedNames = try Self.patterns(upstreamAllow, of: "--upstream-allow", example: "meta-llama/*")
         if let text = upstreamRefresh {
             guard let seconds = Units.secondsOrSpan(in: text), (0...1e9).contains(seconds) else {
@@ -160,10 +163,15 @@ struct GatewayCommand: AsyncParsableCommand {
 }
 
 extension Upstream {
+    static var publicHelp: ArgumentHelp {
+        "Let every token read the models that the hub gives without a token (default: only for https://huggingface.co)."
+    }
+
     /// With the token of the environment, and the timeout that the user has named.
-    init(url: String, for global: GlobalOptions) throws {
+    init(url: String, isPublic: Bool?, for global: GlobalOptions) throws {
         let environment = ProcessInfo.processInfo.environment
         try self.init(url: url, token: environment["HOLDFAST_UPSTREAM_TOKEN"])
+        if let isPublic { self.isPublic = isPublic }
         let isNamed = global.timeout != nil || !environment["HOLDFAST_TIMEOUT", default: ""].isEmpty
         if isNamed { timeout = .milliseconds(try global.timeoutMilliseconds()) }
     }

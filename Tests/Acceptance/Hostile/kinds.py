@@ -288,6 +288,7 @@ MESSAGES = [
     named("model.named", prefix="host", limit=9, ending="/", delimiter="@", onlyMain=False, ignoresCase=False,
           **{"from": "hostile@1"}),
     named("model.layers", name="hostile", version="1", root=CHUNK.hex(), computes=True),
+    named("model.layersHere", name="hostile", version="1", root=CHUNK.hex(), computes=True),
     named("model.log", name="hostile", after={"revision": 1, "subject": "1"}, isNewestFirst=False, resolving="prod"),
     named("model.report", id="1", name="h", directory="/d", model="hostile", alias="prod", servedVersion="1",
           sinceMilliseconds=1, error="e", isLeaving=False, sentMilliseconds=1),
