@@ -12,8 +12,8 @@ extension Store {
         }
         guard model.isIn(folder: folder) else { return warnings("in") }
         do throws(HoldfastError) {
-            let newer = try await models(named: model.name).filter { $0.revision > model.revision }
-            return newer.contains { $0.isIn(folder: folder) } ? warnings("the newest version of") : []
+            let newest = try await models(named: model.name).inOrder(in: folder).last
+            return newest?.version == model.version ? [] : warnings("the newest version of")
         } catch {
             return [PushWarning(.notChecked, "The folder '\(folder)' may have a newer version. \(error.message)")]
         }
@@ -24,10 +24,8 @@ extension Store {
         let model = copy.model
         guard let folder = model.folder, !copy.isUnchanged else { return [] }
         do throws(HoldfastError) {
-            let before = try await models(named: model.name).filter {
-                $0.isIn(folder: folder) && $0.revision < model.revision
-            }
-            guard let old = before.max(by: { $0.revision < $1.revision }), old.root != model.root else { return [] }
+            let before = try await models(named: model.name).inOrder(in: folder).prefix { $0.version != model.version }
+            guard let old = before.last, old.root != model.root else { return [] }
             let text = "Readers of the folder '\(folder)' now get \(model.reference) instead of \(old.reference)."
             return [PushWarning(.folderMoved, text)]
         } catch {
@@ -45,4 +43,9 @@ extension ModelVersion {
 
     /// Whether it belongs to this folder of checkpoints, if one is given. Equal files do not stand in for another folder.
     package func isIn(folder: String?) -> Bool { Part.isIn(folder: folder, labels: labels) }
+}
+
+extension [ModelVersion] {
+    /// Those in a folder, the oldest first. Its readers get the last one.
+    func inOrder(in folder: String) -> [ModelVersion] { inOrderOfPushes.filter { $0.isIn(folder: folder) } }
 }

@@ -64,7 +64,7 @@ struct PipeSession {
         case .resolve(let reference, let consistency):
             StandardOutput.json(VersionDocument(try await store.resolve(reference, consistency: consistency)))
         case .versions(let name, let consistency):
-            let versions = try await store.models(named: name, consistency: consistency)
+            let versions = try await store.models(named: name, consistency: consistency).inOrderOfPushes
             StandardOutput.json(["models": versions.map { VersionDocument($0) }])
         case .parts(let name):
             StandardOutput.json(["parts": try await store.parts(of: name)])

@@ -287,7 +287,7 @@ class FileSystem(AbstractFileSystem):  # type: ignore[misc]
             return [(f"{name}@{word}", version_from(row), True)]
         request = {"op": "versions", "name": name if at else None, "consistency": self._consistency}
         tops = []
-        for row in sorted(self._store._ask(request)["models"], key=lambda row: row["revision"]):
+        for row in self._store._ask(request)["models"]:
             version = version_from(row)
             if not at:
                 tops.append((version.reference, version, True))

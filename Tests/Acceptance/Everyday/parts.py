@@ -277,7 +277,7 @@ def test_the_parts_of_a_folder_can_be_dropped(world):
     same(site.pull("team/run"), files, "the version has")
 
 
-def test_an_old_checkpoint_does_not_become_the_newest_of_its_folder_unnoticed(world):
+def test_an_old_checkpoint_does_not_become_the_newest_of_its_folder(world):
     site, place = world.site(), world.folder()
     site.adopt(place)
     for _ in range(2):
@@ -289,7 +289,9 @@ def test_an_old_checkpoint_does_not_become_the_newest_of_its_folder_unnoticed(wo
     site("model", "copy", "team/run@1", "team/run@best")
     same(site.versions()["team/run@best"]["labels"], {}, "the labels of the copy are")
     site("model", "delete", "team/run@1")
-    site("backup", "extract", "--model", "team/run@1", says="newest version of the folder 'step-1'")
+    site("backup", "extract", "--model", "team/run@1")
+    listed = json.loads(site("pipe", input='{"op": "versions", "name": "team/run"}\n').stdout)["models"]
+    same([each["version"] for each in listed], ["1", "2", "best"], "a reader of the folder takes the last of")
 
 
 def test_parts_outlast_the_member_that_has_stored_them(world):

@@ -217,12 +217,21 @@ extension [ModelVersion] {
     /// The oldest first. Revisions decide, because clocks jump. But the revision of a version that was brought in says
     /// nothing of its age, so its time places it among the others.
     package var inOrderOfPushes: [ModelVersion] {
-        let own = filter { !$0.origin.isBroughtIn }
+        // The clock may have gone back, so each time comes with the highest revision up to it.
+        var highest: Revision = 0
+        let own = filter { !$0.origin.isBroughtIn }.map { ($0.publishedMilliseconds, $0.revision) }.sorted(by: <).map {
+            highest = Swift.max(highest, $0.1)
+            return (time: $0.0, revision: highest)
+        }
         let places: [(version: ModelVersion, place: (Revision, UInt64, Revision))] = map { version in
             guard version.origin.isBroughtIn else { return (version, (version.revision, 0, 0)) }
             let time = version.publishedMilliseconds
-            let before = own.lazy.filter { $0.publishedMilliseconds <= time }.map(\.revision).max() ?? 0
-            return (version, (before, time, version.revision))
+            var (low, high) = (0, own.count)
+            while low < high {
+                let middle = (low + high) / 2
+                if own[middle].time <= time { low = middle + 1 } else { high = middle }
+            }
+            return (version, (low == 0 ? 0 : own[low - 1].revision, time, version.revision))
         }
         return places.sorted { $0.place < $1.place }.map(\.version)
     }

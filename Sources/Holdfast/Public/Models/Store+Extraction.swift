@@ -120,8 +120,10 @@ extension Store {
         guard let folder = incoming.version.folder else { return }
         if !made.isIn(folder: folder) {
             result.warn("\(target) is not in the folder '\(folder)'. For that, extract with --as.")
-        } else if result.added == 1, all.count(where: { !$0.isDeleted && $0.isIn(folder: folder) }) > 1 {
-            result.warn("This becomes the newest version of the folder '\(folder)', so a job will load it from there.")
+        } else if result.added == 1, case let rivals = all.filter({ !$0.isDeleted }).inOrder(in: folder),
+            rivals.count > 1, rivals.last?.version == made.version
+        {
+            result.warn("This is the newest version of the folder '\(folder)', so a job will load it from there.")
         }
     }
 
