@@ -199,8 +199,8 @@ class Store:
         """Makes an alias, or moves it. With `if_version`, it raises Conflict unless the alias names that version.
 
         With `together`, it first waits until all followers, and at least `expect` of them, have the version's files.
-        After `timeout` seconds, else the store's timeout, else ten minutes, it raises Unavailable. The alias
-        ALIAS-next then stays. `skip_silent` leaves out silent followers. A version that is `incomplete` raises
+        After `timeout` seconds, else the store's timeout, else ten minutes, it raises Unavailable, and the
+        alias stays. `skip_silent` leaves out silent followers. A version that is `incomplete` raises
         InvalidArgument, unless you give `allow_incomplete`.
         """
         options = ["--together"] * together + ["--skip-silent"] * skip_silent + option("expect", expect)

@@ -91,8 +91,8 @@ package enum ModelReader {
         guard let upload = try rows.value(UploadRecord.self, at: RowKey.upload(id)), upload.number == number,
             upload.isPublished, let version = upload.version
         else { return false }
-        return try !refs(of: upload.name, at: AppliedState(loading: rows).revision, rows: rows).naming(version)
-            .isEmpty
+        let table = try refs(of: upload.name, at: AppliedState(loading: rows).revision, rows: rows)
+        return !table.naming(version).isEmpty || table.isFollowed(version)
     }
 
     /// The version that an upload has brought, in whatever state it is now.

@@ -68,7 +68,7 @@ package struct Placement: Sendable, Hashable, Codable {
 
     /// Whether a cluster without `ReplicatedState.hasRefs` would move another ref than this asks for.
     package var needsRefs: Bool {
-        ref.map { ![RefTable.latest, RefTable.main].contains($0) } ?? (origin.kind == .push && !origin.isBroughtIn)
+        ref.map { ![RefTable.latest, RefTable.main].contains($0) } ?? !origin.isBroughtIn
     }
 
     /// Why no publish can have it, if so.
