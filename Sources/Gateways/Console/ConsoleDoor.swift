@@ -81,6 +81,7 @@ struct ConsoleDoor: Sendable {
                 let models = Dictionary(grouping: try await store.models(consistency: consistency), by: \.name)
                 return models.map { ModelRow(name: $0.key, $0.value) }.sorted { $0.name < $1.name }
             }
+        case "mirrored": return try await list(as: caller) { try await $0.mirroredModels(consistency: $1) }
         case "versions":
             return try await list(as: caller) {
                 try await $0.models(named: model, includingDeleted: true, consistency: $1).reversed()

@@ -97,7 +97,15 @@ function models() {
       Name: each => el("a", {href: "#models/" + each.name}, each.name), Versions: each => each.versions,
       Latest: each => each.latest?.version, Size: each => each.latest && size(each.latest.bytes),
       Aliases: each => each.aliases.join("\n"),
-      Published: each => each.latest && time(each.latest.publishedMilliseconds)})])];
+      Published: each => each.latest && time(each.latest.publishedMilliseconds)})]),
+  section("mirrored", 30, list => list.items.length > 0 && table("Mirrored models",
+    list.items.filter(each => each.name.toLowerCase().includes(search.value.trim().toLowerCase())),
+    "There is no such model.", {
+      Name: each => each.name, Size: each => size(each.bytes), Files: each => each.files,
+      "Last used": each => each.lastUsedMilliseconds && time(each.lastUsedMilliseconds),
+      State: each => [each.isPublic && "public", each.isPinned && "pinned", each.isBlocked && "blocked",
+        ...each.pinnedCommits.map(commit => "pinned " + commit.slice(0, 7)),
+        ...each.blockedCommits.map(commit => "blocked " + commit.slice(0, 7))].filter(Boolean).join("\n")}))];
 }
 
 function backups() {
