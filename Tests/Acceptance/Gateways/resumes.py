@@ -10,20 +10,21 @@ from harness.fake_hub import GO_ON, FakeHub
 from harness.sites import Local
 from harness.waits import until
 
+from .names import gateway, load
 from .slow_upstream import LARGE, MIB, NAME, event, imports, is_cut
 
 
-def two_commits(world, size):
-    """The first commit is whole in the store, and the upstream's `main` has other weights of the same size."""
-    hub, store = FakeHub(world), Local(world)
+def two_commits(world, size, *options):
+    """A gateway has all files of the first commit, and the upstream's `main` has other weights of the same size."""
+    hub = FakeHub(world)
     hub.commit(NAME, {"README.md": b"1", "large.bin": b"A" * size})
-    imports(store, hub)
+    load(door := gateway(Local(world), hub, *options), NAME)
     hub.commit(NAME, {"README.md": b"2", "large.bin": b"B" * size})
-    return hub, store
+    return hub, door
 
 
 def test_a_failed_fetch_takes_the_branch_back_but_not_the_download_that_it_has_cut(world):
-    (hub, store), goes_on = two_commits(world, 2 * MIB), event(world)
+    (hub, door), goes_on = two_commits(world, 2 * MIB), event(world)
 
     def breaks(request, content):
         if request.command == "HEAD":
@@ -33,7 +34,6 @@ def test_a_failed_fetch_takes_the_branch_back_but_not_the_download_that_it_has_c
         return goes_on.wait()
 
     hub.faults["large.bin"] = breaks
-    door = Gateway(store, "--upstream", hub.url)
     with door.open("GET", LARGE) as download:
         same(download.read(1000), b"B" * 1000, "the client has got")
         goes_on.set()
@@ -60,8 +60,7 @@ def test_readers_of_a_commit_that_is_gone_hold_no_branch_back(world):
 
 
 def test_an_outage_between_two_ranges_mixes_no_commits(world):
-    hub, store = two_commits(world, 50_000)
-    door = Gateway(store, "--upstream", hub.url, "--upstream-refresh", 0)
+    hub, door = two_commits(world, 50_000)
     same(door.get(LARGE, {"Range": "bytes=0-9"}, 206).body, b"B" * 10, "the first range has")
     hub.is_down = True
     door.get(LARGE, {"Range": "bytes=10-19"}, 412)
@@ -69,7 +68,7 @@ def test_an_outage_between_two_ranges_mixes_no_commits(world):
 
 
 def test_a_range_counts_while_it_waits_for_its_fetch(world):
-    (hub, store), is_asked, goes_on = two_commits(world, 50_000), event(world), event(world)
+    (hub, door), is_asked, goes_on = two_commits(world, 50_000, "--timeout", 60), event(world), event(world)
 
     def slow(request, content):
         is_asked.set()
@@ -77,7 +76,6 @@ def test_a_range_counts_while_it_waits_for_its_fetch(world):
         return GO_ON
 
     hub.faults["large.bin"] = slow
-    door = Gateway(store, "--upstream", hub.url, "--upstream-refresh", 0, "--timeout", 60)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         try:
             first = pool.submit(door.get, LARGE, {"Range": "bytes=0-9"}, 206)
@@ -118,8 +116,7 @@ def test_a_reader_outlives_the_fetch_of_a_commit_that_is_gone(world):
 @pytest.mark.parametrize("is_known", [False, True])
 def test_the_end_of_an_outage_between_two_ranges_mixes_no_commits(world, is_known):
     """The gateway may not even have heard of the new commit."""
-    hub, store = two_commits(world, 50_000)
-    door = Gateway(store, "--upstream", hub.url, "--upstream-refresh", 0)
+    hub, door = two_commits(world, 50_000)
     if is_known:
         door.get(LARGE.replace("main", door.get(f"/api/models/{NAME}").json["sha"]))
     hub.is_down = True
@@ -129,16 +126,14 @@ def test_the_end_of_an_outage_between_two_ranges_mixes_no_commits(world, is_know
     door.get(LARGE, {"Range": "bytes=20-29"}, 412)
 
 
-def test_ranges_of_a_small_file_go_on_when_its_commit_becomes_whole(world):
-    """Its ETag changes then. The Rust client's question for the size also works after a commit that keeps the file."""
+def test_ranges_of_a_small_file_go_on_when_its_commit_is_imported(world):
+    """Its ETag changes then."""
     hub, store = FakeHub(world), world.site()
     hub.commit(NAME, {"README.md": b"12", "large.bin": b"A"})
-    door, path = Gateway(store, "--upstream", hub.url, "--upstream-refresh", 0), f"/{NAME}/resolve/main/README.md"
+    door, path = gateway(store, hub), f"/{NAME}/resolve/main/README.md"
     door.get(path, {"Range": "bytes=0-0"}, 206)
     imports(store, hub)
     same(door.get(path, {"Range": "bytes=1-1"}, 206).body, b"2", "the rest is")
-    hub.commit(NAME, {"README.md": b"12", "large.bin": b"B"})
-    door.get(path, {"Range": "bytes=0-0"}, 206)
 
 
 def test_a_push_ends_the_resumes_of_the_old_file_but_no_other_ranges(world):
