@@ -49,7 +49,7 @@ public struct Gateway: Sendable {
         isOnLoopback = options.isOnLoopback || !opened.isEmpty
         let (catalog, directory) = (Catalog(), options.directory)
         hub = HubDoor(
-            catalog: catalog, uploads: HubUploads(directory: directory, logger: logger),
+            catalog: catalog, uploads: HubUploads(directory: directory),
             pullThrough: PullThrough(
                 store: store, upstream: options.upstream, directory: directory, catalog: catalog, metrics: metrics,
                 logger: logger),

@@ -92,23 +92,3 @@ extension ModelVersion {
     /// Whether it is the copy that an earlier release has made for a tag.
     var isCopyForTag: Bool { tags.contains(version) }
 }
-
-extension [ModelVersion] {
-    /// What a revision means to a write, among the listed versions of one model. The upstream has no say in it.
-    func version(at revision: String) -> ModelVersion? {
-        let (word, spelling) = (Resolver.word(of: revision), Resolver.spelling(of: revision))
-        let (mayBeTag, mayBeBranch) = (
-            !spelling.hasPrefix(Resolver.branchPrefix), !spelling.hasPrefix(Resolver.tagPrefix)
-        )
-        let digits = word.lowercased()
-        let pinned = digits.count < 7 ? [] : filter { $0.commit.hasPrefix(digits) }
-        let commit = Set(pinned.map(\.commit)).count == 1 ? pinned.max { $0.revision < $1.revision } : nil
-        // No ref takes a full commit ID over.
-        if let commit, Catalog.isCommit(word) { return commit }
-        if let named = first(where: { mayBeTag && $0.isCalled(word) || mayBeBranch && $0.aliases.contains(word) }) {
-            return named
-        }
-        if mayBeBranch, word == Branch.main || word == "latest" { return first(where: \.isLatest) }
-        return revision == word ? commit : nil
-    }
-}

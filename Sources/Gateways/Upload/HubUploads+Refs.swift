@@ -41,23 +41,15 @@ extension HubUploads {
         }
         let from = Resolver.word(of: start)
         var beginsEmpty = from == Self.emptyCommit || empty.contains(from)
-        if !beginsEmpty, from == Branch.main { beginsEmpty = try await awaitsMain(versions, of: author) }
+        if !beginsEmpty, from == Branch.main, let history = try await catalog.history(of: author.name, as: author.store)
+        {
+            beginsEmpty = try await catalog.hasEmptyMain(history, as: author.store)
+        }
         guard beginsEmpty else { throw Refusal.noRevision(start, of: author.name) }
         try await author.requireNotFetched()
         try await author.require("alias")
         guard try await newRepositories.add(branch.name, for: author) else { throw exists }
         return WebResponse(.ok)
-    }
-
-    /// Whether the model has begun on another branch, and `main` has certainly never had a commit.
-    private func awaitsMain(_ versions: [ModelVersion], of author: Author) async throws -> Bool {
-        // A failover or a restore may have lost that commit, and an import does not tell what `main` was.
-        guard let begun = versions.map(\.revision).min(), let home = author.home, home.isLeapDue != true,
-            home.leap ?? 0 <= begun, versions.allSatisfy({ $0.origin.kind == .branch && !$0.origin.isBroughtIn })
-        else { return false }
-        return try await !catalog.log(of: author.name, as: author.store).contains {
-            $0.revision >= begun && ($0.alias == Branch.main || $0.alias == "latest" || $0.model?.origin.kind == .push)
-        }
     }
 
     /// Its versions stay.
@@ -147,12 +139,13 @@ extension HubUploads {
         return WebResponse(.ok)
     }
 
-    /// The version at which a new branch or tag begins.
+    /// The version at which a new branch or tag begins. The upstream has no say in it.
     private func version(at revision: String, among versions: [ModelVersion], of author: Author) async throws
         -> ModelVersion?
     {
         try await premises.requireBase(startingAt: revision, of: author, in: catalog)
-        guard let found = versions.version(at: revision) else { return nil }
+        let history = try await catalog.history(of: author.name, as: author.store)
+        guard let found = history?.version(at: revision), found.name == author.name else { return nil }
         // A ref at the copy would keep its tag from being deleted.
         return versions.first { found.isCopyForTag && $0.version == found.origin.parent && $0.root == found.root }
             ?? found

@@ -1,5 +1,4 @@
 internal import Holdfast
-internal import Logging
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -11,13 +10,12 @@ struct HubUploads: Sendable {
     static let emptyCommit = String(repeating: "0", count: 40)
 
     let catalog = Catalog(acceptsStandby: false)
-    let logger: Logger
     let spool: Spool
     let newRepositories = NewRepositories()
     let queue = CommitQueue()
     let premises = Premises()
 
-    init(directory: String, logger: Logger) { (self.logger, spool) = (logger, Spool(directory: directory)) }
+    init(directory: String) { spool = Spool(directory: directory) }
 
     /// Nil if the request is for no such route.
     func answer(_ visit: Visit) async throws -> WebResponse? {

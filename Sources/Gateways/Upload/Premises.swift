@@ -117,9 +117,9 @@ struct Premises: Sendable {
         var isStale = false
         let answers = standbyAnswers.value.filter { $0.key.isOf(author) && .now < $0.value.until }
         guard !answers.isEmpty else { return }
-        let versions = try await catalog.versions(of: author.name, as: author.store)
+        let history = try await catalog.history(of: author.name, as: author.store)
         for (read, heard) in answers {
-            let present = versions.version(at: read.branch)?.commit ?? HubUploads.emptyCommit
+            let present = history?.version(at: read.branch)?.commit ?? HubUploads.emptyCommit
             standbyAnswers.update { $0[read] = nil }
             if present != heard.commit { isStale = true }
         }

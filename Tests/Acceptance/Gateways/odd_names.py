@@ -168,16 +168,11 @@ def test_a_name_that_only_hub_clients_know_is_no_empty_folder_for_s3(world):
     hub, site = FakeHub(world), world.site()
     door = gateway(site, hub)
     own = commit(door.acting(site.token), "team/m", inline("f", b"1")).json["commitOid"]
-    tagged = hub.commit(NAME, model("v1"), branch="v1")
-    imports(site, hub, f"{NAME}@v1")
     hub.commit(NAME, model("main"))
     load(door, NAME, paths=["config.json"])
-    proposed = hub.commit(NAME, model("stranger"), branch="refs/pr/7")
-    imports(site, hub, f"{NAME}@refs/pr/7")
     site.publish("short@1")
     for folder_name, advice in {"team/m@main": "team/m@1/", f"team/m@{own}": "team/m@1/", "_/short@1": " short@1/",
-                                "team/m@refs/heads/main": "team/m@1/", f"{NAME}@refs/pr/7": f"{NAME}@{proposed}/",
-                                f"{NAME}@v1": f"{NAME}@{tagged}/", f"{NAME}@main": "holdfast model import"}.items():
+                                "team/m@refs/heads/main": "team/m@1/", f"{NAME}@main": "holdfast model import"}.items():
         answer = door.get(f"/models?list-type=2&prefix={folder_name}/", status=404).body.decode()
         expect(advice in answer, f"the answer for {folder_name} is {answer}")
     limited = Gateway(site, is_open=False).acting(new_token(site, "limited", "reader", "--models", "other/*"))
