@@ -225,6 +225,10 @@ struct HubDoor: Sendable {
             held = try await catalog.ownVersion(at: revision, in: history, as: caller).map { ($0, history) }
         }
         if held == nil, fetches { held = try await pullThrough.commit(at: spelling, in: history, catalog, for: caller) }
+        // The upstream may just have said that the name is an old one of an imported model.
+        if let learnt = held?.history, learnt.name != history.name {
+            held = try await catalog.ownVersion(at: revision, in: learnt, as: caller).map { ($0, learnt) } ?? held
+        }
         guard let (found, history) = held else { return nil }
         var snapshot: HubSnapshot
         let record = found.fetchedCommit == nil ? nil : history.mirror?.record
