@@ -83,7 +83,7 @@ def serves(door, name, version, files):
 
 
 def test_downloads_outlive_their_node_and_an_outage_is_no_404(world):
-    """A download through a gateway goes on when its node is killed. Without a quorum, every door answers 5xx."""
+    """A download through a gateway goes on when its node is killed. Without a quorum, what can move gets 5xx."""
     site = world.site(3)
     content = publish_large(site)
     site("cluster", "status", "--wait", "complete")
@@ -103,7 +103,7 @@ def test_downloads_outlive_their_node_and_an_outage_is_no_404(world):
     # Whether these names exist, or where they point, only a quorum knows.
     paths = ["/api/models", "/api/models/org/small", "/api/models/org/small/refs", "/api/models/org/absent",
              "/org/small/resolve/main/config.json", "/org/small/resolve/2/config.json",
-             "/models?list-type=2&prefix=org/", "/models/org/small@1/config.json", "/models/org/absent@1/x",
+             "/models?list-type=2&prefix=org/", "/models/org/small@2/config.json", "/models/org/absent@1/x",
              "/v2/org/small/manifests/latest", "/v2/org/small/tags/list", "/v2/org/absent/manifests/1"]
 
     def is_an_outage(door, path):

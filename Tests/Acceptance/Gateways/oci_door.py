@@ -234,11 +234,12 @@ def test_ollama_gets_no_substitute_for_a_split_file_or_a_projector(world):
 
 def test_ollama_takes_no_tag_of_the_upstream_for_the_ending_of_a_file(world):
     hub, store = FakeHub(world), Local(world)
-    hub.tags["org/m", "v2"] = hub.commit("org/m", {"m-v2.gguf": gguf()})
+    hub.tags["org/m", "v2"] = hub.commit("org/m", {"m-v2.gguf": (tagged := gguf())})
     hub.commit("org/m", {"m-v2.gguf": gguf(64)})
     for source in ("org/m@v2", "org/m"):
         store("model", "import", f"hf://{source}", "--upstream", hub.url)
-    Gateway(store).get("/v2/org/m/manifests/v2", OLLAMA, 404)
+    layers = Gateway(store).get("/v2/org/m/manifests/v2", OLLAMA).json["layers"]
+    same([layer["digest"] for layer in layers], [digest(tagged)], "the layers are")
 
 
 def test_head_finds_a_blob_whose_digest_was_computed_after_a_search(world):

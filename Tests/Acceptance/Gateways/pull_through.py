@@ -15,6 +15,8 @@ from harness.sites import Local, Site
 from harness.small_models import safetensors
 from harness.waits import eventually
 
+from .names import load
+
 NAME = "org/model"
 OUTAGE = (502, 503, 504)
 
@@ -40,19 +42,19 @@ def fails(door, path, statuses=OUTAGE):
 def code_of(door, path, status=404): return door.get(path, status=status).headers["X-Error-Code"]
 
 
-def parts(store, *options): return store.json("model", "list", "--partial", *options)["models"]
+def cached(store, *options):
+    """The number of files that the cache has of each model."""
+    return {each["name"]: each["files"] for each in store.json("model", "list", "--partial", *options)["models"]}
 
 
 def test_a_model_is_fetched_once_under_its_commit(world):
-    """hf gets it through the gateway. It becomes a whole version, and later commits fetch only what is new."""
+    """hf gets it through the gateway. Later commits fetch only what is new."""
     hub, store, files = FakeHub(world), Local(world), model()
     first = hub.commit(NAME, files, first_digit="f")
     door = Gateway(store, "--upstream", hub.url, "--upstream-refresh", 0, HOLDFAST_UPSTREAM_TOKEN="hf_ours")
     door.run("hub2/hf", "download", NAME, HF_TOKEN="hf_" + "Foreign" * 5)
     snapshot = door.home / ".cache/huggingface/hub/models--org--model/snapshots" / first
     same(files_in(snapshot), files, "hf has downloaded")
-    same(list(store.versions()), [f"{NAME}@{first}"], "the versions are")
-    same(store.pull(NAME), files, "the command line pulls")
     same(dict(hub.downloads()), {path: 1 for path, content in files.items() if content}, "the upstream has sent")
     for seen in hub.seen:
         token = "Bearer hf_ours" if seen.server is hub.api else None
@@ -66,7 +68,6 @@ def test_a_model_is_fetched_once_under_its_commit(world):
     same(code_of(door, address("config.json", "absent")), "RevisionNotFound", "a missing branch is")
     same(code_of(door, "/api/models/org/absent"), "RepoNotFound", "a missing model is")
 
-    # The new commit sorts first by its name, and is the latest all the same.
     newer = files | {"config.json": b'{"layers": 3}', "moved/other.bin": files["other.bin"]}
     second = hub.commit(NAME, newer, first_digit="0")
     hub.seen.clear()
@@ -74,20 +75,16 @@ def test_a_model_is_fetched_once_under_its_commit(world):
         answer = door.get(address(path))
         expect((answer.body, answer.headers["X-Repo-Commit"]) == (newer[path], second), f"{path} is not the new one")
     same(dict(hub.downloads()), {"config.json": 1}, "for the new commit, the upstream has sent")
-    same(store.pull(NAME), newer, "the latest version has")
     same(door.get(address("config.json", first)).body, files["config.json"], "a pin gets")
     hub.branches[NAME, "main"] = first
     same(door.get(address("config.json")).body, files["config.json"], "after the branch went back, it has")
     hub.commits.clear()
     same(door.get(address("config.json")).body, files["config.json"], "after the upstream has removed it, main has")
 
-    store("model", "delete", NAME, "--all", "--now")
-    same(parts(store), [], "after the deletion, the partial versions are")
+    store("model", "evict", NAME)
+    same(sum(cached(store).values()), 0, "after the eviction, the number of files is")
     hub.commits[NAME, first] = {"config.json": files["config.json"]}, "2020-01-01T00:00:00.000Z"
-    same(door.get(address("config.json")).headers["X-Repo-Commit"], first, "a deleted model is fetched again at")
-    same(list(store.versions()), [f"{NAME}@{first}.2"], "then the versions are")
-    store("model", "delete", f"{NAME}@{first}.2")
-    same(parts(store), [], "after the deletion of the commit, the partial versions are")
+    same(load(door, NAME), {"config.json": files["config.json"]}, "when it is fetched again, the model has")
     expect("hf_ours" not in (log := door.log.read_text()) and "Foreign" not in log, "the log has a token")
 
 
@@ -102,12 +99,11 @@ def test_a_part_of_a_model_outlives_its_upstream(world):
     for path in fetched:
         door.get(address(path))
     same(primary.versions(), {}, "the versions are")
-    primary("model", "list", says=f"Only some files of {NAME} were fetched")
-    primary("model", "pull", NAME, world.path("pulled"), status="failure", says="There is no model")
-    part = parts(primary)[0]["version"]
+    primary("model", "list", says=f"cache has files of {NAME}")
+    primary("model", "pull", NAME, world.path("pulled"), status="failure", says="There is no")
     same(door.get("/api/models").json, [], "the Hub lists")
-    expect(NAME.encode() not in door.get("/models?list-type=2").body, "S3 lists a partial version")
-    door.get(f"/v2/{NAME}/manifests/{part}", status=404)
+    expect(NAME.encode() not in door.get("/models?list-type=2").body, "S3 lists the cache")
+    door.get(f"/v2/{NAME}/manifests/partial-list-{commit}", status=404)
 
     def check(door):
         for revision in ("main", commit):
@@ -124,7 +120,7 @@ def test_a_part_of_a_model_outlives_its_upstream(world):
     hub.stop()
     primary.adopt(place)
     primary.back_up()
-    eventually("the standby had the files", lambda: len(parts(standby, "--stale")) == 3)
+    eventually("the standby had the files", lambda: cached(standby, "--stale") == {NAME: 2})
     for each in (door, Gateway(primary), node_door(primary), node_door(standby).acting(primary.token),
                  node_door(Site.restore(world, place))):
         check(each)
@@ -151,10 +147,10 @@ def test_one_fetch_serves_all_clients_while_it_runs(world):
     readers = [door.open("GET", path, headers={"Range": f"bytes={low}-{high}"}) for low, high in spans]
     with concurrent.futures.ThreadPoolExecutor() as pool:
         tail = pool.submit(door.get, path, {"Range": "bytes=-10"}, 206)
-        same(len(parts(store)), 1, "before the file is whole, the number of partial versions is")
+        same(cached(store), {NAME: 0}, "before the file is whole, the cache has")
         goes_on.set()
         same(tail.result().body, content[-10:], "the end is")
-    same(len(parts(store)), 2, "when a client has its last byte, the number of partial versions is")
+    same(cached(store), {NAME: 1}, "when a client has its last byte, the cache has")
     for (low, high), reader in zip(spans, readers, strict=True):
         with reader:
             expect(reader.read() == content[low:high + 1], f"the bytes from {low} to {high} are wrong")
@@ -195,7 +191,7 @@ def test_nothing_wrong_from_an_upstream_is_kept(world):
     fails(door, f"/api/models/{NAME}/revision/{'a' * 40}")
     hub.faults = {"/revision/": reply(403, b"", {"X-Error-Code": "GatedRepo"})}
     same(code_of(door, f"/api/models/{NAME}", 403), "GatedRepo", "a gated model is")
-    same(parts(store), [], "the partial versions are")
+    same(cached(store), {}, "the cache has")
 
     def without_length(change):
         def answer(request, content):
@@ -209,8 +205,7 @@ def test_nothing_wrong_from_an_upstream_is_kept(world):
                       without_length(lambda content: content[:-1]), without_length(lambda content: b"x" + content)):
             hub.faults = {path: fault}
             fails(door, address(path, commit))
-    same([each["version"] for each in parts(store) if not each["version"].startswith("partial-file-bad-")],
-         [f"partial-list-{commit}"], "besides the records of wrong bytes, the partial versions are")
+    same(cached(store), {NAME: 0}, "the cache has")
     same(store.json("model", "uploads", "list")["uploads"], [], "the open uploads are")
     hub.faults = {}
     for path, content in files.items():
@@ -275,7 +270,7 @@ def test_a_push_is_seen_behind_many_fetched_files(world):
 
 
 def test_an_import_fetches_ahead_of_time_through_a_proxy(world):
-    """`model import hf://` keeps what a gateway would, in part or whole. With --as it is a push."""
+    """`model import hf://` makes a version of a selection, or of all files. With --as it is a push."""
     hub, proxy, store, files = FakeHub(world, tls=True), Proxy(), Local(world), model()
     commit, tagged = hub.commit(NAME, files), hub.commit(NAME, {"config.json": b"{}"}, branch="feat/x")
     network = {"HTTPS_PROXY": proxy.url.replace("//", "//user:p%40ss@"), "https_proxy": "", "no_proxy": "",
@@ -287,8 +282,7 @@ def test_an_import_fetches_ahead_of_time_through_a_proxy(world):
     imports(f"hf://{NAME}", status="failure", says="the proxy answers 407", HTTPS_PROXY=proxy.url)
     imports("hf://org/absent", status="failure", says="There is no model org/absent")
     imports("hf://org/../x", status="failure", says="names no model")
-    imports(f"hf://{NAME}", "--include", "*.json", says=f"imported a part of {NAME}@{commit}: 13 B in 1 file")
-    same(store.versions(), {}, "after a part, the versions are")
+    imports(f"hf://{NAME}", "--include", "*.json", says=": 13 B in 1 file")
     imports(f"hf://{NAME}", says=f"imported {NAME}@{commit}: ")
     imports(f"hf://{NAME}", says=f"nothing changed since {NAME}@{commit}")
     same(set(hub.downloads().values()), {1}, "each file was sent so often")

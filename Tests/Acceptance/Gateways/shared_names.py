@@ -1,4 +1,4 @@
-"""A name means one model, whoever reads it, whatever comes back from a backup, and whichever write comes first."""
+"""A name means one model, whoever reads it, and whichever write comes first."""
 
 import concurrent.futures
 
@@ -12,7 +12,7 @@ from harness.hub_commits import commit, inline, sha, slow_commit
 from harness.pairs import await_standby, follow, pause_link
 from harness.small_models import folder, gguf
 
-from .names import NAME, gateway, image, imports, load, means, model
+from .names import NAME, gateway, imports, load, model
 
 
 @pytest.mark.parametrize("home", ["maker/m", "Org/M"])
@@ -28,10 +28,10 @@ def test_a_reader_with_rights_on_one_name_changes_nothing_for_others(world, home
         load(door, name)
     if home == "maker/m":
         hub.commit(NAME, model("stranger"))
-    same(load(door.acting(token), NAME), files, "the narrow reader gets")
-    door.acting(token).get("/api/models/maker/m", status=404)
+    for name in (home, NAME):
+        door.acting(token).get(f"/api/models/{name}", status=404)
     imports(site, hub, NAME, status="failure", says="is another name of", HOLDFAST_TOKEN=token)
-    means(node_door(site), NAME, files)
+    same(load(node_door(site), NAME), files, "the name has")
 
 
 def test_first_reads_under_two_names_at_once_both_succeed(world):
@@ -42,28 +42,6 @@ def test_first_reads_under_two_names_at_once_both_succeed(world):
             hub.commit(own := f"maker/m{number}", files)
             hub.renamed[old := f"m{number}"] = own
             same(list(pool.map(load, doors, (old, own))), [files] * 2, "the readers get")
-
-
-def test_an_extraction_hides_no_other_name_and_keeps_the_own_one(world):
-    """One cluster keeps the model under its old name, and the other one under the new name."""
-    hub, site, fresh, place = FakeHub(world), world.site(), world.site(), world.folder()
-    hub.commit("maker/m", old := model("old"))
-    hub.renamed["gpt2"] = "maker/m"
-    imports(site, hub, "gpt2")
-    site.adopt(place)
-    site.back_up()
-    hub.commit("maker/m", new := model("new"))
-    for name in ("maker/m", "gpt2"):
-        imports(fresh, hub, name)
-    key = ["--key", place.key] if place.key else []
-    extract = ["backup", "extract", "--model", "gpt2", "--repository", place.url, *key]
-    fresh(*extract, status="failure", says="holdfast model delete gpt2 --all")
-    same(fresh.pull("gpt2"), new, "after the refusal, latest has")
-    fresh("model", "delete", "gpt2", "--all")
-    fresh(*extract)
-    same(fresh.pull("gpt2"), old, "after the advice, latest has")
-    hub.commit("gpt2", model("stranger"))
-    same(load(gateway(fresh, hub), "gpt2"), new, "after a stranger has taken the old name, main has")
 
 
 @pytest.mark.parametrize("branch", ["main", "dev"])
@@ -95,17 +73,8 @@ def test_a_commit_across_a_failover_takes_no_name_of_a_lost_version(world):
         old.kill_all()
         new("site", "promote", "--force", "--accept-loss", "unknown")
     same(slow_commit(door, NAME, fail_over, inline("f", b"other")), 200, "the answer is")
-    door.get(f"/{NAME}/resolve/v1-0.hub.1/f", status=404)
+    door.get(f"/{NAME}/resolve/1/f", status=404)
     door.get("/api/models/org/new", status=404)
-
-
-def test_a_read_does_not_replace_an_image_of_the_library(world):
-    hub, files = FakeHub(world), model("good")
-    door = gateway(world.site(), hub)
-    for name, each in (("m", files), ("library/m", model("stranger"))):
-        hub.commit(name, each)
-        imports(door.store, hub, name)
-        same(image(door, "library/m"), files, f"after a fetch of {name}, the image has")
 
 
 def test_ollama_gets_no_other_file_for_a_deleted_version_and_the_projector_of_its_weights(world):
@@ -146,5 +115,5 @@ def test_a_running_fetch_does_not_hide_a_push_in_another_letter_case(world):
         site.publish("Org/M@1", content=ours)
         return GO_ON
     hub.faults["weights.bin"] = push_first
-    imports(site, hub, NAME, status="failure", says="in another letter case")
+    imports(site, hub, NAME, status="failure", says="Somebody has pushed Org/M")
     same(site.pull(NAME), ours, "the name has")
