@@ -108,6 +108,7 @@ import Testing
             try same(
                 LayerRequests.digests, #"{"computes":true,"name":"m","root":"ab","version":"1"}"#,
                 #"{"digests":["ab"]}"#),
+            try same(LayerRequests.digestsHere, #"{"computes":false,"name":"m","root":"ab","version":"1"}"#, "{}"),
             try same(
                 ModelRequests.uploads, "{}",
                 #"{"uploads":[{"chunks":3,"name":"m","touchedMilliseconds":5,"upload":"ab","version":"1"}]}"#),
