@@ -290,7 +290,9 @@ def test_an_old_checkpoint_does_not_become_the_newest_of_its_folder(world):
     same(site.versions()["team/run@best"]["labels"], {}, "the labels of the copy are")
     site("model", "delete", "team/run@1")
     site("backup", "extract", "--model", "team/run@1")
-    listed = json.loads(site("pipe", input='{"op": "versions", "name": "team/run"}\n').stdout)["models"]
+    pipe = Command(world, [site.program, "pipe", "--endpoint", site.endpoints], site.environment,
+                   stdin=b'{"op": "versions", "name": "team/run"}\n').end()
+    listed = json.loads(pipe.output.splitlines()[-1])["models"]
     same([each["version"] for each in listed], ["1", "2", "best"], "a reader of the folder takes the last of")
 
 
