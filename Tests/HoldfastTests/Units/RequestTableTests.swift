@@ -110,9 +110,6 @@ import Testing
                 #"{"digests":["ab"]}"#),
             try same(LayerRequests.digestsHere, #"{"computes":false,"name":"m","root":"ab","version":"1"}"#, "{}"),
             try same(
-                LayerRequests.digestsHere, #"{"computes":true,"name":"m","root":"ab","version":"1"}"#,
-                #"{"digests":["ab"]}"#),
-            try same(
                 ModelRequests.uploads, "{}",
                 #"{"uploads":[{"chunks":3,"name":"m","touchedMilliseconds":5,"upload":"ab","version":"1"}]}"#),
             try same(
