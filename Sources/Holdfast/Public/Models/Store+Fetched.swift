@@ -28,20 +28,6 @@ extension Store {
         try await versions(ModelFilter(name: name, partialPrefix: ""), consistency)
     }
 
-    /// The first fetched version that is not deleted and whose name begins with `stem`. The cost does not grow with
-    /// the model's other versions.
-    package func fetchedVersion(of name: String, continuing stem: String, _ consistency: ReadConsistency)
-        async throws(HoldfastError) -> ModelVersion?
-    {
-        var filter = ModelFilter(name: name, partialPrefix: stem, stem: stem)
-        while true {
-            let page = try await router.call(ModelRequests.list, filter, consistency, deadline: deadline)
-            let found = page.models.first { $0.version.hasPrefix(stem) && $0.fetched != nil && !$0.isDeleted }
-            guard found == nil, let next = page.next, next.key < stem || next.key.hasPrefix(stem) else { return found }
-            filter.after = ModelList.Place(revision: next.revision, key: max(next.key, stem))
-        }
-    }
-
     /// All pages of a list, by name and version.
     func versions(_ filter: ModelFilter, _ consistency: ReadConsistency) async throws(HoldfastError) -> [ModelVersion] {
         var filter = filter

@@ -37,7 +37,9 @@ extension Store {
         try NameRules.check(name)
         try checkPart(options, of: name)
         var taken: ModelVersion?
-        if let version = options.version { taken = try await takenVersion(version, of: name) }
+        // An evicted entry of the cache and a version that is brought in may take a deleted name again.
+        let mayReturn = options.placement.map { $0.origin.kind == .cache || $0.origin.isBroughtIn } == true
+        if let version = options.version, !mayReturn { taken = try await takenVersion(version, of: name) }
         if options.part == nil { try await checkPolicies(of: name, for: files.map(\.path)) }
         let plan = try await StreamPlan(
             files, spoolingIn: options.spoolDirectory, readsOnce: options.readsOnce,
