@@ -11,6 +11,8 @@ package struct MirrorRecord: Sendable, Hashable, Codable {
         /// The one commit that is served without the upstream. Release 0.3.0 chose by the listings' content, so a ref of
         /// that time has its candidates here, newest first. Ask `Store.servedCommit`.
         package var served: [String]
+        /// What it served before. It goes back there if the served commit is blocked or dropped.
+        package var earlier: String?
         /// The cluster's revision that has set `commit`; 0 for a ref of release 0.3.0.
         package var movedAt: UInt64
 

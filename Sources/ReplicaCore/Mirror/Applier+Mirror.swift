@@ -150,13 +150,14 @@ extension MirrorRecord {
             let known = ref(for: revision)
             guard known?.commit != commit, known?.movedAt ?? 0 <= askedAt, !isBlocked(commit) else { return }
             // The short name of a new tag may have been a branch.
-            let isSame = known?.revision == revision || !revision.hasPrefix(Resolver.tagPrefix)
-            set(
-                Ref(
-                    revision: revision, commit: commit, served: (isSame ? known?.served : nil) ?? [commit], movedAt: now
-                ))
+            let same = known?.revision == revision || !revision.hasPrefix(Resolver.tagPrefix) ? known : nil
+            var ref = Ref(revision: revision, commit: commit, served: same?.served ?? [commit], movedAt: now)
+            ref.earlier = same?.earlier
+            set(ref)
         case .serve(let revision, let commit):
             guard let place = ref(for: revision).flatMap(refs.firstIndex), !isBlocked(commit) else { return }
+            let older = refs[place].served.drop { $0 != commit }.dropFirst().first
+            refs[place].earlier = older ?? refs[place].served.first { $0 != commit } ?? refs[place].earlier
             refs[place].served = [commit]
         case .describe(let name, let facts): (upstreamName, card) = (name, facts)
         case .sameAs(let other): sameAs = other
@@ -203,6 +204,8 @@ extension MirrorRecord {
         refs = refs.compactMap { ref in
             var ref = ref
             ref.served.removeAll { $0 == commit }
+            if ref.earlier == commit { ref.earlier = nil }
+            if ref.served.isEmpty, let earlier = ref.earlier.take() { ref.served = [earlier] }
             if ref.commit == commit { ref.commit = ref.served.first ?? commit }
             if ref.served.isEmpty { ref.served = [ref.commit] }
             return ref.commit == commit ? nil : ref

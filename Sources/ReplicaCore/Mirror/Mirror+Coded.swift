@@ -12,6 +12,7 @@ extension MirrorRecord: Coded {
             writer.text(ref.commit)
             writer.texts(ref.served)
             writer.varint(ref.movedAt)
+            writer.optionalText(ref.earlier)
         }
         writer.bool(isPublic)
         writer.texts(publicCommits)
@@ -25,10 +26,11 @@ extension MirrorRecord: Coded {
         var record = MirrorRecord()
         (record.upstreamName, record.sameAs) = (try reader.optionalText(), try reader.optionalText())
         for _ in 0..<(try reader.count(itemBytes: 4)) {
-            record.refs.append(
-                Ref(
-                    revision: try reader.text(), commit: try reader.text(), served: try reader.texts(),
-                    movedAt: try reader.varint()))
+            var ref = Ref(
+                revision: try reader.text(), commit: try reader.text(), served: try reader.texts(),
+                movedAt: try reader.varint())
+            ref.earlier = try reader.optionalText()
+            record.refs.append(ref)
         }
         (record.isPublic, record.publicCommits) = (try reader.bool(), try reader.texts())
         record.pins = try reader.table { (reader) throws(DecodeError) in try reader.texts() }
