@@ -44,7 +44,10 @@ extension Applier {
         case .success(let version): entry.version = version
         }
         (table.latest.version, table.latest.served) = (entry.version, entry.version)
-        guard table.latest != old else { return .alias(entry) }
+        // In release 0.3.0, a read moved `latest`. Setting it to that version pins the model, which the log must show.
+        let stored = try model(name, entry.version ?? word, &group)
+        let wasByRead = stored?.record.origin == nil && stored?.origin.kind == .upstream
+        guard table.latest != old || wasByRead else { return .alias(entry) }
         begin(&group)
         try write(table, of: name, &group)
         try log(entry.kind, name, version: entry.version, alias: asked.alias, previous: old.version, &group)
