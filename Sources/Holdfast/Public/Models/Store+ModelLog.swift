@@ -133,7 +133,8 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
         private mutating func take(_ page: ModelLogPage) {
             for event in page.events where event.alias == page.ref ?? followed.alias {
                 // A deletion or an undelete may take a ref to a Hub commit too. The end of the page tells.
-                if let model = event.model, [nil, .command, .push].contains(event.cause) { give(model) }
+                guard let model = event.model, [nil, .command, .push].contains(event.cause) else { continue }
+                if !model.retired || event.alias != RefTable.latest { give(model) }
             }
             if page.next == nil, let present = page.resolved { give(present) }
             if exchange(&hubMove, with: page.hubMove) != page.hubMove, let move = page.hubMove {
