@@ -15,7 +15,6 @@ package struct FetchedVersion: Sendable {
 
     package static let partialPrefix = "partial-"
     package static let listingPrefix = partialPrefix + "list-"
-    package static let filePrefix = partialPrefix + "file-"
     package static let pointerName = partialPrefix + "name"
 
     package let commit: String
@@ -31,8 +30,6 @@ package struct FetchedVersion: Sendable {
     /// For a commit of `main` that has left its listings behind: higher if `main` has named it later. It begins with
     /// the newest date that `main` had reached, so it sorts among dates, and a rollback outranks what it took back.
     package var rankOnMain: String?
-    /// Whether a recovery has written its branch into its labels.
-    private let isPlaced: Bool
 
     /// Nil for a version that was pushed.
     package init?(name: String, version: String, labels: [String: String]) {
@@ -43,48 +40,7 @@ package struct FetchedVersion: Sendable {
         date = labels[Self.dateLabel] ?? ""
         revision = version.hasPrefix(Self.listingPrefix) ? Resolver.spelling(of: labels[Self.revisionLabel] ?? "") : nil
         rankOnMain = labels[Self.rankOnMainLabel]
-        isPlaced = labels[Self.rankOnMainLabel] != nil || labels[Resolver.refLabel] != nil
         upstreamName = labels[Self.upstreamNameLabel]
         sameAs = version.hasPrefix(Self.pointerName) ? labels[Self.sameAsLabel] : nil
-    }
-
-    /// A fetched version in a backup or a bucket, with a number that is higher if it was published later.
-    package typealias Source = (order: UInt64, version: FetchedVersion, isDeleted: Bool)
-
-    /// The labels that change when it comes back from a backup, a bucket or an orphan, so that no branch moves by that.
-    ///
-    /// - Parameters:
-    ///   - left: the whole commits of its model, and the listings that do not come with it.
-    ///   - newer: the listings of its model where it arrives that were published after it, the last one last.
-    package func labels(leaving left: [Source], joining newer: [FetchedVersion])
-        -> [String: String]
-    {
-        if let revision {
-            let spellings = Resolver.spellings(of: revision, among: newer.reversed() + [self])
-            var labels = newer.contains { spellings.contains($0.revision ?? "") } ? [Self.revisionLabel: commit] : [:]
-            labels[Self.upstreamNameLabel] = newer.compactMap(\.upstreamName).last
-            return labels
-        }
-        guard !isPartial else { return [:] }
-        let listings = left.filter { $0.version.revision != nil }.sorted { $0.order < $1.order }
-        // Ignore deleted listings if the commit has a live one, or if its labels name its branch.
-        let isListed = isPlaced || listings.contains { !$0.isDeleted && $0.version.commit == commit }
-        let onMain = listings.filter {
-            $0.version.revision == Resolver.main && !(isListed && $0.isDeleted && $0.version.commit == commit)
-        }
-        var labels: [String: String] = [:]
-        labels[Self.upstreamNameLabel] = listings.compactMap(\.version.upstreamName).last
-        if let last = onMain.lastIndex(where: { $0.version.commit == commit }) {
-            // A listing outranks the commits that an earlier recovery has ranked, so the new rank must do so too.
-            let earlier: [[Substring]] = left.compactMap { $0.version.rankOnMain?.split(separator: " ") }
-            let dates: [String] = onMain[...last].map(\.version.date) + earlier.map { $0.dropLast().joined() }
-            let base: UInt64 = earlier.compactMap { UInt64($0.last ?? "") }.max() ?? 0
-            let (reached, number) = (dates.max() ?? date, String(base + min(onMain[last].order, .max - base)))
-            labels[Self.rankOnMainLabel] = "\(reached) \(String(repeating: "0", count: 20 - number.count))\(number)"
-        } else {
-            labels[Resolver.refLabel] =
-                listings.last { $0.version.commit == commit && !(isListed && $0.isDeleted) }?.version.revision
-        }
-        return labels
     }
 }

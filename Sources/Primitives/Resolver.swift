@@ -28,15 +28,10 @@ package enum Resolver {
         package var fetched: FetchedVersion?
         /// The value of `refLabel`.
         package var ref: String?
-        /// Whether `parentLabel` says that the model had a commit before.
-        package var hasParent: Bool
         /// Higher for a version that was published later.
         package var order: UInt64
         package var isDeleted: Bool
         package var isRetired: Bool
-        /// Only `meaning` looks at these two.
-        package var aliases: [String] = []
-        package var root = ""
 
         package init(
             name: String, word: String, labels: [String: String], order: UInt64, isDeleted: Bool, isRetired: Bool
@@ -44,7 +39,6 @@ package enum Resolver {
             fetched = FetchedVersion(name: name, version: word, labels: labels)
             (self.word, ref, self.order) = (word, labels[refLabel], order)
             (self.isDeleted, self.isRetired) = (isDeleted, isRetired)
-            hasParent = labels[parentLabel]?.isEmpty == false
         }
 
         /// The tag as which a Hub client has made it.
@@ -123,9 +117,6 @@ package enum Resolver {
         case version(Int)
         /// The upstream decides. `kept` has what it named before, newest first, with one version for each commit.
         case upstream(kept: [Int])
-        /// The branch `main` before its first commit.
-        case empty
-        case nothing
     }
 
     /// The parts around the last `versionInfix` of a version's name, if a whole number follows it.
@@ -151,12 +142,8 @@ package enum Resolver {
         return word == main && !revision.hasPrefix(tagPrefix) || Hex.isDigits(word, count: 40) ? word : revision
     }
 
-    /// What a revision means among all versions of one model.
-    ///
-    /// - Parameters:
-    ///   - all: sorted by the order of their names.
-    ///   - wasPushed: whether the name was pushed in any spelling.
-    package static func meaning(of revision: String, among all: [Version], wasPushed: Bool) -> Meaning {
+    /// What a revision means among the versions of one fetched model, which come oldest first.
+    package static func meaning(of revision: String, among all: [Version]) -> Meaning {
         let word = word(of: revision)
         let present = all.indices.filter { !all[$0].isDeleted }
         let wholes = present.filter { all[$0].fetched?.isPartial != true }
@@ -165,31 +152,18 @@ package enum Resolver {
         func commit(digitsMin: Int) -> Int? {
             let digits = word.lowercased()
             guard (digitsMin...40).contains(digits.utf8.count), Hex.isDigits(digits) else { return nil }
-            let found = (listings + wholes.reversed()).filter {
-                all[$0].fetched?.commit.hasPrefix(digits) == true || all[$0].root.hasPrefix(digits)
-            }
-            // A pushed version may have the root of a fetched one.
-            let ids = found.map {
-                all[$0].fetched.flatMap { $0.commit.hasPrefix(digits) ? $0.commit : nil } ?? all[$0].root
-            }
-            guard Set(ids).count == 1, let first = found.first, !mayPose(all[first], as: digits, among: all) else {
+            let found = (listings + wholes.reversed()).filter { all[$0].fetched?.commit.hasPrefix(digits) == true }
+            let ids = Set(found.map { all[$0].fetched?.commit })
+            guard ids.count == 1, let first = found.first, !mayPose(all[first], as: digits, among: all) else {
                 return nil
             }
             return first
         }
-        // A pin holds even after somebody has pushed the name.
         if let pinned = commit(digitsMin: 40) { return .version(pinned) }
         let spelling = spelling(of: revision)
-        let (mayBeTag, mayBeBranch) = (!spelling.hasPrefix(branchPrefix), !spelling.hasPrefix(tagPrefix))
-        for name in [revision, word] {
-            let named = wholes.last {
-                mayBeTag && all[$0].word == name || mayBeBranch && all[$0].aliases.contains(name)
-            }
-            if let named = named ?? wholes.last(where: { mayBeTag && all[$0].tag == name }) { return .version(named) }
+        for name in [revision, word] where !spelling.hasPrefix(branchPrefix) {
+            if let named = wholes.last(where: { all[$0].word == name }) { return .version(named) }
         }
-        if wasPushed, mayBeBranch, word == "latest" || word == main, let latest { return .version(latest) }
-        if wasPushed, revision == word, let found = commit(digitsMin: 7) { return .version(found) }
-        guard !wasPushed else { return spelling == main && awaitsFirstCommit(all) ? .empty : .nothing }
         var commits: Set<String?> = []
         let spellings = spellings(of: spelling, among: listings.compactMap { all[$0].fetched })
         let listed = listings.filter { spellings.contains(all[$0].fetched?.revision ?? "") }
@@ -217,17 +191,9 @@ package enum Resolver {
         return !names.isEmpty && names.allSatisfy { $0.hasPrefix("refs/pr/") || commit.hasPrefix($0.lowercased()) }
     }
 
-    /// Whether the model has begun on another branch than `main`. A `main` that was deleted or retired is not empty:
-    /// a client would take a download of no files for a success.
-    private static func awaitsFirstCommit(_ all: [Version]) -> Bool {
-        let last = all.filter { $0.ref == nil || $0.ref == branchPrefix + main }.map(\.order).max() ?? 0
-        let later = all.filter { $0.order > last && $0.fetched == nil }
-        return later.contains { !$0.isDeleted } && later.contains { !$0.hasParent }
-    }
-
     /// The spellings that mean the same branch or tag as this one, as far as these listings show, which
     /// come newest first.
-    package static func spellings(of spelling: String, among listings: [FetchedVersion]) -> [String] {
+    private static func spellings(of spelling: String, among listings: [FetchedVersion]) -> [String] {
         let word = word(of: spelling)
         guard word != main else { return [spelling] }
         let (branch, tag) = (branchPrefix + word, tagPrefix + word)

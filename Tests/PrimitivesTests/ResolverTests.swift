@@ -26,15 +26,13 @@ import Testing
         var latest: String? { Resolver.latest(among: all, precedes: <).map { String(all[$0].word.prefix(2)) } }
 
         /// The first digits of the commits, or the names of the versions, that a revision means.
-        func meaning(_ revision: String, wasPushed: Bool = false) -> [String] {
+        func meaning(_ revision: String) -> [String] {
             func shown(_ index: Int) -> String {
                 all[index].fetched.map { String($0.commit.prefix(2)) } ?? all[index].word
             }
-            switch Resolver.meaning(of: revision, among: all, wasPushed: wasPushed) {
+            switch Resolver.meaning(of: revision, among: all) {
             case .version(let index): return [shown(index)]
             case .upstream(let kept): return ["upstream"] + kept.map(shown)
-            case .empty: return ["empty"]
-            case .nothing: return []
             }
         }
     }
@@ -102,14 +100,14 @@ import Testing
         #expect(model.meaning("refs/tags/2222222") == ["upstream"])
     }
 
-    @Test(arguments: [false, true]) func `a pull request does not answer for what may be a tag`(wasPushed: Bool) {
+    @Test func `a pull request does not answer for what may be a tag`() {
         var model = Model()
         model.fetch("2", as: "refs/pr/7")
         model.fetch("3", as: String(repeating: "3", count: 40))
         model.fetch("e", as: "refs/pr/8")
         model.fetch("4", as: "dev")
         func commits(_ words: String...) -> [String] {
-            words.flatMap { model.meaning($0, wasPushed: wasPushed) }.filter { $0 != "upstream" }
+            words.flatMap { model.meaning($0) }.filter { $0 != "upstream" }
         }
         #expect(commits("22222222", "33333333", "eeeee").isEmpty)
         #expect(commits("222222222222222", "eeeeeee", "4444444") == ["22", "ee", "44"])
@@ -123,55 +121,17 @@ import Testing
         #expect(model.latest == "11")
     }
 
-    @Test func `a prefix tells a branch from a tag of a pushed model`() {
-        var model = Model()
-        model.add("v1")
-        model.all[0].aliases = ["dev"]
-        for revision in ["refs/heads/dev", "refs/tags/v1", "refs/heads/main"] {
-            #expect(model.meaning(revision, wasPushed: true) == ["v1"])
-        }
-        for revision in ["refs/tags/dev", "refs/heads/v1", "refs/tags/main"] {
-            #expect(model.meaning(revision, wasPushed: true).isEmpty)
-        }
-    }
-
-    @Test func `a main that was deleted is missing, and empty only if the model begins again`() {
-        var model = Model()
-        model.add("1", isDeleted: true)
-        model.add("v1", ["holdfast.ref": "refs/tags/v1", "holdfast.parent": "1"])
-        #expect(model.meaning("main", wasPushed: true).isEmpty)
-        model.add("2", ["holdfast.ref": "refs/heads/dev", "holdfast.parent": ""])
-        #expect(model.meaning("main", wasPushed: true) == ["empty"])
-    }
-
-    @Test func `commits that leave their listings behind keep their order on main`() {
-        var (source, target) = (Model(), Model())
-        source.fetch("1", as: "main")
-        source.fetch("2", as: "main")
-        source.fetch("1", as: "main", whole: false)
-        source.fetch("3", as: "refs/pr/3")
-        let left = source.all.compactMap { each in
-            each.fetched.map { (order: each.order, version: $0, isDeleted: false) }
-        }
-        target.fetch("1", as: "v1", whole: false)
-        for (_, whole, _) in left where !whole.isPartial {
-            let own = ["holdfast.fetched": "m", "hf-commit": whole.commit, "hf-date": whole.date]
-            target.add(whole.commit, own.merging(whole.labels(leaving: left, joining: [])) { $1 })
-        }
-        #expect(target.latest == "11")
-    }
-
     @Test func `branches and tags of Hub clients are never latest`() {
         var model = Model()
         model.add("1", ["holdfast.ref": "refs/heads/dev"])
-        #expect(model.latest == nil && model.meaning("main", wasPushed: true) == ["empty"])
+        #expect(model.latest == nil)
         model.add("2")
         model.add("best", ["holdfast.ref": "refs/tags/best"], isDeleted: true)
         model.add("best-0.hub.1", ["holdfast.ref": "refs/tags/best"])
-        #expect(model.latest == "2" && model.meaning("refs/tags/best", wasPushed: true) == ["best-0.hub.1"])
+        #expect(model.latest == "2" && model.all.last?.tag == "best")
     }
 
-    @Test func `every spelling of a revision means the same, and a pushed name asks no upstream`() {
+    @Test func `every spelling of a revision means the same`() {
         var model = Model()
         model.fetch("a", as: "main")
         model.fetch("b", as: "main", whole: false)
@@ -181,9 +141,6 @@ import Testing
         #expect(model.meaning(String(repeating: "B", count: 40)) == ["bb"])
         #expect(model.meaning("bbbbbbb") == ["upstream", "bb"])
         #expect(model.meaning("bbbbb") == ["upstream", "bb"] && model.meaning("dev") == ["upstream"])
-        model.add("1")
-        #expect(model.meaning("main", wasPushed: true) == ["1"] && model.meaning("dev", wasPushed: true).isEmpty)
-        #expect(model.meaning(String(repeating: "b", count: 40), wasPushed: true) == ["bb"], "a pin holds")
     }
 
     @Test func `a pushed name is at home in any case, and an exact one stands alone`() {

@@ -54,10 +54,8 @@ public struct ModelHome: Codable, Sendable, Hashable {
 extension ModelVersion {
     /// What the `Resolver` needs.
     package var resolvable: Resolver.Version {
-        var facts = Resolver.Version(
+        Resolver.Version(
             name: name, word: version, labels: labels, order: revision, isDeleted: isDeleted, isRetired: retired)
-        (facts.aliases, facts.root) = (aliases, root)
-        return facts
     }
 }
 

@@ -3,7 +3,9 @@ internal import Primitives
 /// A version in a backup of a release before 0.4.0. Such a backup records no origin, no tags and no `latest`.
 package struct EarlySavedVersion: Sendable {
     private let name: String
-    private var version: Resolver.Version
+    private let version: Resolver.Version
+    private let aliases: [String]
+    private let root: String
 
     /// - Parameter order: higher for a version that was published later.
     package init(
@@ -13,7 +15,7 @@ package struct EarlySavedVersion: Sendable {
         self.name = name
         self.version = Resolver.Version(
             name: name, word: version, labels: labels, order: order, isDeleted: isDeleted, isRetired: isRetired)
-        (self.version.aliases, self.version.root) = (aliases, root)
+        (self.aliases, self.root) = (aliases, root)
     }
 
     /// The tags that name it, but for its own name.
@@ -36,9 +38,9 @@ package struct EarlySavedVersion: Sendable {
         own.removeAll { version($0).fetched?.isPartial == true }
         if let word, word != RefTable.latest {
             // Moving a Hub tag made a new version. A backup does not record which of these was deleted last.
-            let named = own.filter { ([version($0).word, version($0).tag] + version($0).aliases).contains(word) }
+            let named = own.filter { ([version($0).word, version($0).tag] + all[$0].aliases).contains(word) }
             return named.first { !version($0).isDeleted }
-                ?? (Set(named.map { version($0).root }).count == 1 ? named.first : nil)
+                ?? (Set(named.map { all[$0].root }).count == 1 ? named.first : nil)
         }
         func latest(among some: [Int]) -> Int? {
             let visible = some.filter { !version($0).isDeleted }

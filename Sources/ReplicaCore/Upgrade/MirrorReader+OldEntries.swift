@@ -64,7 +64,7 @@ extension MirrorRecord {
             let spellings = ([word] + others).filter { Resolver.spelling(of: $0) == $0 }
             // A spelling that nobody has asked for gets a ref only if the others do not give its commit.
             for spelling in spellings.filter(asked.contains) + spellings.filter({ !asked.contains($0) }) {
-                guard case .upstream(let kept) = Resolver.meaning(of: spelling, among: group, wasPushed: false) else {
+                guard case .upstream(let kept) = Resolver.meaning(of: spelling, among: group) else {
                     continue
                 }
                 let commits = kept.compactMap { group[$0].fetched?.commit }
