@@ -29,9 +29,9 @@ struct History: Sendable {
 
     /// The version that a revision of the Hub means among the model's own names, refs and commit IDs.
     func version(at revision: String) -> ModelVersion? {
-        let (word, spelling) = (Resolver.word(of: revision), Resolver.spelling(of: revision))
+        let (word, spelling) = (HubRevision.word(of: revision), HubRevision.spelling(of: revision))
         let (mayBeTag, mayBeBranch) = (
-            !spelling.hasPrefix(Resolver.branchPrefix), !spelling.hasPrefix(Resolver.tagPrefix)
+            !spelling.hasPrefix(HubRevision.branchPrefix), !spelling.hasPrefix(HubRevision.tagPrefix)
         )
         if Catalog.isCommit(word), let found = version(withID: word) { return found }
         for name in [revision, word] {
@@ -40,7 +40,7 @@ struct History: Sendable {
             }
             if let named { return named }
         }
-        if mayBeBranch, word == "latest" || word == Resolver.main { return visible.first(where: \.isLatest) }
+        if mayBeBranch, word == "latest" || word == HubRevision.main { return visible.first(where: \.isLatest) }
         // Only the upstream knows whether these digits are one of its branches or tags.
         guard wasPushed, revision == word, (7..<40).contains(word.utf8.count) else { return nil }
         return version(withID: word.lowercased())
@@ -142,8 +142,8 @@ extension Catalog {
     /// such a model follows the upstream until somebody sets `latest`.
     func ownVersion(at revision: String, in history: History, as caller: Store) async throws -> ModelVersion? {
         guard let found = history.version(at: revision) else { return nil }
-        guard !history.wasPushed, found.recordedOrigin == nil, Resolver.spelling(of: revision) == Resolver.main,
-            !(found.aliases + found.tags).contains(Resolver.main)
+        guard !history.wasPushed, found.recordedOrigin == nil, HubRevision.spelling(of: revision) == HubRevision.main,
+            !(found.aliases + found.tags).contains(HubRevision.main)
         else { return found }
         let isChosen = try await log(of: history.name, as: caller).contains {
             $0.alias == "latest" && $0.version == found.version && $0.cause == .command
@@ -167,7 +167,7 @@ extension Catalog {
         // A backup or a bucket brings a commit back without its branch, and does not tell what `main` was.
         return history.home.leap ?? 0 <= begun && first.model?.origin.isBroughtIn == false
             && since.contains { $0.alias != nil && $0.version == first.version }
-            && !since.contains { $0.alias == Resolver.main || $0.alias == "latest" }
+            && !since.contains { $0.alias == HubRevision.main || $0.alias == "latest" }
             && since.compactMap(\.model).allSatisfy { $0.origin.kind == .branch }
     }
 }

@@ -74,7 +74,7 @@ final class OpenDownloads: Sendable {
         _ headers: HTTPHeaders, to file: HubSnapshot.File, of snapshot: HubSnapshot, at name: String,
         _ revision: String, advice: String, in catalog: Catalog, as caller: Store
     ) async throws -> Answer {
-        let word = Resolver.word(of: revision)
+        let word = HubRevision.word(of: revision)
         var sight: Sight?
         if let version = snapshot.version {
             sight = Sight(of: version, as: word, when: try await recentHome(of: version.name, in: catalog, as: caller))

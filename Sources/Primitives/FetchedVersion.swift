@@ -13,14 +13,12 @@ package struct FetchedVersion: Sendable {
     package static let sameAsLabel = "hf-same-as"
     package static let rankOnMainLabel = "hf-main"
 
-    package static let partialPrefix = "partial-"
-    package static let listingPrefix = partialPrefix + "list-"
-    package static let pointerName = partialPrefix + "name"
+    package static let pointerName = MirrorRecord.entryPrefix + "name"
 
     package let commit: String
     package let date: String
     package let isPartial: Bool
-    /// For a listing: the branch, tag or commit that was asked for, as `Resolver.spelling(of:)` spells it.
+    /// For a listing: the branch, tag or commit that was asked for, as `HubRevision.spelling(of:)` spells it.
     package let revision: String?
     /// For a listing, and a commit that has left its listings behind: what the upstream calls the model.
     /// Release 0.2.0 does not record it.
@@ -34,11 +32,13 @@ package struct FetchedVersion: Sendable {
     /// Nil for a version that was pushed.
     package init?(name: String, version: String, labels: [String: String]) {
         guard labels[Self.nameLabel] == name, let commit = labels[Self.commitLabel] else { return nil }
-        isPartial = version.hasPrefix(Self.partialPrefix)
+        isPartial = version.hasPrefix(MirrorRecord.entryPrefix)
         guard isPartial || version.hasPrefix(commit) else { return nil }
         self.commit = commit
         date = labels[Self.dateLabel] ?? ""
-        revision = version.hasPrefix(Self.listingPrefix) ? Resolver.spelling(of: labels[Self.revisionLabel] ?? "") : nil
+        revision =
+            version.hasPrefix(MirrorRecord.listingPrefix)
+            ? HubRevision.spelling(of: labels[Self.revisionLabel] ?? "") : nil
         rankOnMain = labels[Self.rankOnMainLabel]
         upstreamName = labels[Self.upstreamNameLabel]
         sameAs = version.hasPrefix(Self.pointerName) ? labels[Self.sameAsLabel] : nil

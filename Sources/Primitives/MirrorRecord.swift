@@ -4,7 +4,7 @@
 package struct MirrorRecord: Sendable, Hashable, Codable {
     /// A branch, a tag or a pull request of the upstream.
     package struct Ref: Sendable, Hashable, Codable {
-        /// As `Resolver.spelling(of:)` spells it.
+        /// As `HubRevision.spelling(of:)` spells it.
         package var revision: String
         /// What the upstream has last named.
         package var commit: String
@@ -23,8 +23,10 @@ package struct MirrorRecord: Sendable, Hashable, Codable {
 
     /// In the place of a commit, this stands for the whole model.
     package static let whole = ""
-    package static let listingPrefix = "partial-list-"
-    package static let filePrefix = "partial-file-"
+    /// How the name of every entry begins.
+    package static let entryPrefix = "partial-"
+    package static let listingPrefix = entryPrefix + "list-"
+    package static let filePrefix = entryPrefix + "file-"
     /// The one file in the entry of a listing.
     package static let listingPath = "listing.json"
 
@@ -55,13 +57,13 @@ package struct MirrorRecord: Sendable, Hashable, Codable {
 
     /// The ref that a revision means. A short name goes with the branch, unless only a tag has it.
     package func ref(for revision: String) -> Ref? {
-        let (spelling, word) = (Resolver.spelling(of: revision), Resolver.word(of: revision))
-        let (branch, tag) = (Resolver.branchPrefix + word, Resolver.tagPrefix + word)
+        let (spelling, word) = (HubRevision.spelling(of: revision), HubRevision.word(of: revision))
+        let (branch, tag) = (HubRevision.branchPrefix + word, HubRevision.tagPrefix + word)
         func find(_ name: String) -> Ref? { refs.first { $0.revision == name } }
-        guard spelling != tag else { return find(tag) ?? (word == Resolver.main ? nil : find(word)) }
+        guard spelling != tag else { return find(tag) ?? (word == HubRevision.main ? nil : find(word)) }
         let (own, other) = (find(spelling), find(spelling == word ? branch : word))
         if let own, let other, find(tag) == nil { return other.movedAt > own.movedAt ? other : own }
-        if spelling == word { return own ?? other ?? (word == Resolver.main ? nil : find(tag)) }
+        if spelling == word { return own ?? other ?? (word == HubRevision.main ? nil : find(tag)) }
         return own ?? (find(tag) == nil ? other : nil)
     }
 

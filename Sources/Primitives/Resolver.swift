@@ -9,7 +9,6 @@
 /// 2. Tags, and branches other than `main`, never move `latest`.
 /// 3. A name that was ever pushed, in any letter case, does not mean a branch of the upstream.
 package enum Resolver {
-    package static let main = "main"
     /// The label of a version that a Hub client has made for a branch or a tag, such as `refs/heads/dev`. A fetched
     /// commit of another branch gets it when it leaves its listings behind.
     package static let refLabel = "holdfast.ref"
@@ -19,8 +18,6 @@ package enum Resolver {
     package static let authorLabel = "hf-author"
     /// `v1.0` and this and a number sort behind `v1.0`, and before `v1.0-fp16`, `v1.0.1` and `v1.1`.
     package static let versionInfix = "-0.hub."
-    package static let branchPrefix = "refs/heads/"
-    package static let tagPrefix = "refs/tags/"
 
     /// What counts of one version.
     package struct Version: Sendable {
@@ -43,37 +40,11 @@ package enum Resolver {
 
         /// The tag as which a Hub client has made it.
         package var tag: String? {
-            ref.flatMap { fetched == nil && $0.hasPrefix(tagPrefix) ? String($0.dropFirst(tagPrefix.count)) : nil }
+            ref.flatMap {
+                fetched == nil && $0.hasPrefix(HubRevision.tagPrefix)
+                    ? String($0.dropFirst(HubRevision.tagPrefix.count)) : nil
+            }
         }
-    }
-
-    // MARK: Names
-
-    /// A model whose name differs from the one that is asked for in letter case at most.
-    package struct Spelling: Sendable {
-        package var name: String
-        /// Also if all its pushed versions are deleted.
-        package var wasPushed = false
-        /// Whether it has such versions that are not deleted.
-        package var holdsPushed = false
-        package var holdsFetched = false
-        /// The model that its pointer names.
-        package var sameAs: String?
-
-        package init(name: String) { self.name = name }
-    }
-
-    /// The models that a name means: the pushed ones that it may mean (3), and the one that keeps what was fetched.
-    ///
-    /// - Parameter mayShare: whether this name may use what was fetched under another one.
-    package static func home(of name: String, among spellings: [Spelling], mayShare: (String) -> Bool)
-        -> (pushed: [String], fetched: String?)
-    {
-        let held = spellings.filter(\.holdsPushed)
-        let pushed = (held.isEmpty ? spellings.filter(\.wasPushed) : held).map(\.name)
-        let ordered = spellings.filter { $0.name == name } + spellings.filter { $0.name != name }
-        let holders = ordered.filter(\.holdsFetched).map(\.name) + ordered.compactMap(\.sameAs)
-        return (pushed.contains(name) ? [name] : pushed, holders.first { $0 == name || mayShare($0) })
     }
 
     // MARK: Revisions
@@ -104,7 +75,8 @@ package enum Resolver {
             let isBare = !earlier.isEmpty && earlier.allSatisfy(\.isDeleted) && version.ref == nil
             // Later ones may belong to another copy.
             let end: UInt64 = !isBare ? 0 : copies[fetched.commit]?.count == 1 ? .max : version.order
-            let named = own.filter { $0.fetched?.revision == main && (!$0.isDeleted || $0.order < end) }.map(\.order)
+            let named = own.filter { $0.fetched?.revision == HubRevision.main && (!$0.isDeleted || $0.order < end) }
+                .map(\.order)
                 .max()
             guard named != nil || fetched.rankOnMain != nil || version.ref == nil && earlier.isEmpty else { return nil }
             return (index, (named ?? 0, fetched.rankOnMain ?? fetched.date, version.order))
@@ -128,23 +100,9 @@ package enum Resolver {
         return (String(word.dropLast(versionInfix.count + digits.count)), number)
     }
 
-    /// The short spelling of a revision.
-    package static func word(of revision: String) -> String {
-        if revision == "HEAD" { return main }
-        let prefix = [branchPrefix, tagPrefix].first(where: revision.hasPrefix) ?? ""
-        let word = String(revision.dropFirst(prefix.count))
-        return Hex.isDigits(word.lowercased(), count: 40) ? word.lowercased() : word
-    }
-
-    /// The spelling in which the upstream is asked. It keeps a prefix, because a branch and a tag may have one name.
-    package static func spelling(of revision: String) -> String {
-        let word = word(of: revision)
-        return word == main && !revision.hasPrefix(tagPrefix) || Hex.isDigits(word, count: 40) ? word : revision
-    }
-
     /// What a revision means among the versions of one fetched model, which come oldest first.
     package static func meaning(of revision: String, among all: [Version]) -> Meaning {
-        let word = word(of: revision)
+        let word = HubRevision.word(of: revision)
         let present = all.indices.filter { !all[$0].isDeleted }
         let wholes = present.filter { all[$0].fetched?.isPartial != true }
         let listings = present.filter { all[$0].fetched?.revision != nil }.sorted { all[$0].order > all[$1].order }
@@ -160,15 +118,15 @@ package enum Resolver {
             return first
         }
         if let pinned = commit(digitsMin: 40) { return .version(pinned) }
-        let spelling = spelling(of: revision)
-        for name in [revision, word] where !spelling.hasPrefix(branchPrefix) {
+        let spelling = HubRevision.spelling(of: revision)
+        for name in [revision, word] where !spelling.hasPrefix(HubRevision.branchPrefix) {
             if let named = wholes.last(where: { all[$0].word == name }) { return .version(named) }
         }
         var commits: Set<String?> = []
         let spellings = spellings(of: spelling, among: listings.compactMap { all[$0].fetched })
         let listed = listings.filter { spellings.contains(all[$0].fetched?.revision ?? "") }
         // The upstream may have a branch or a tag called `latest`, which comes first.
-        let meansLatest = spelling == main || spelling == "latest" && listed.isEmpty
+        let meansLatest = spelling == HubRevision.main || spelling == "latest" && listed.isEmpty
         let other = meansLatest ? latest : listed.isEmpty && revision == word ? commit(digitsMin: 5) : nil
         // It stands where its newest listing stands, or else where a deleted one stood.
         let own = all.filter {
@@ -186,7 +144,7 @@ package enum Resolver {
         let digitsMin = digits.allSatisfy(\.isNumber) ? 15 : 7
         guard let commit = version.fetched?.commit, digits.count < digitsMin else { return false }
         let names: [String] = all.filter { $0.fetched?.commit == commit }.compactMap {
-            $0.fetched?.revision ?? $0.ref ?? $0.fetched?.rankOnMain.map { _ in main }
+            $0.fetched?.revision ?? $0.ref ?? $0.fetched?.rankOnMain.map { _ in HubRevision.main }
         }
         return !names.isEmpty && names.allSatisfy { $0.hasPrefix("refs/pr/") || commit.hasPrefix($0.lowercased()) }
     }
@@ -194,9 +152,9 @@ package enum Resolver {
     /// The spellings that mean the same branch or tag as this one, as far as these listings show, which
     /// come newest first.
     private static func spellings(of spelling: String, among listings: [FetchedVersion]) -> [String] {
-        let word = word(of: spelling)
-        guard word != main else { return [spelling] }
-        let (branch, tag) = (branchPrefix + word, tagPrefix + word)
+        let word = HubRevision.word(of: spelling)
+        guard word != HubRevision.main else { return [spelling] }
+        let (branch, tag) = (HubRevision.branchPrefix + word, HubRevision.tagPrefix + word)
         let tagged = listings.filter { $0.revision == tag }.map(\.commit)
         let short = listings.first { $0.revision == word } ?? listings.first { $0.revision == branch }
         // The short spelling goes with the branch, unless it has last named a commit of the tag.

@@ -143,25 +143,6 @@ import Testing
         #expect(model.meaning("bbbbb") == ["upstream", "bb"] && model.meaning("dev") == ["upstream"])
     }
 
-    @Test func `a pushed name is at home in any case, and an exact one stands alone`() {
-        func spelling(_ name: String, _ change: (inout Resolver.Spelling) -> Void) -> Resolver.Spelling {
-            var spelling = Resolver.Spelling(name: name)
-            change(&spelling)
-            return spelling
-        }
-        let (first, second) = (
-            spelling("Ab") { ($0.wasPushed, $0.holdsPushed) = (true, true) }, spelling("AB") { $0.wasPushed = true }
-        )
-        let (fetched, pointer) = (spelling("ab") { $0.holdsFetched = true }, spelling("aB") { $0.sameAs = "org/ab" })
-        #expect(Resolver.home(of: "ab", among: [second, first, fetched]) { _ in true } == (["Ab"], "ab"))
-        #expect(Resolver.home(of: "ab", among: [second]) { _ in true } == (["AB"], nil), "a deleted name stays at home")
-        let twin = spelling("AB") { ($0.wasPushed, $0.holdsPushed) = (true, true) }
-        #expect(Resolver.home(of: "AB", among: [twin, first]) { _ in true }.pushed == ["AB"])
-        #expect(Resolver.home(of: "ab", among: [twin, first]) { _ in true }.pushed == ["AB", "Ab"])
-        #expect(Resolver.home(of: "AB", among: [pointer]) { _ in true } == ([], "org/ab"))
-        #expect(Resolver.home(of: "AB", among: [pointer, fetched]) { _ in false } == ([], nil))
-    }
-
     @Test func `without the upstream, a commit is served once it has what the one before had`() {
         func servable(_ commits: ([String: UInt64], isWhole: Bool)...) -> Int? {
             Resolver.servable(among: commits.map { Resolver.Holding(kept: $0.0, unfetched: $0.isWhole ? [] : ["x"]) })

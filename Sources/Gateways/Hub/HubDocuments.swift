@@ -150,16 +150,17 @@ struct HubRefs: Codable, Sendable {
         func fetched(_ prefix: String) -> [(name: String, commit: String)] {
             kept.filter { $0.name.hasPrefix(prefix) }.map { (String($0.name.trimmingPrefix(prefix)), $0.commit) }
         }
-        let theirTags = upstream?.tags.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched(Resolver.tagPrefix)
+        let theirTags =
+            upstream?.tags.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched(HubRevision.tagPrefix)
         let others =
             empty.sorted().map { (name: $0, commit: HubUploads.emptyCommit) }
-            + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched(Resolver.branchPrefix))
-        let first: [(name: String, commit: String)] = main.map { [(Resolver.main, $0)] } ?? []
-        branches = refs(Resolver.branchPrefix, first + aliases.sorted { $0.name < $1.name } + others)
+            + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched(HubRevision.branchPrefix))
+        let first: [(name: String, commit: String)] = main.map { [(HubRevision.main, $0)] } ?? []
+        branches = refs(HubRevision.branchPrefix, first + aliases.sorted { $0.name < $1.name } + others)
         let ownTags = versions.flatMap { version in
             ([version.version] + version.tags).map { (name: $0, commit: version.commit) }
         }
-        tags = refs(Resolver.tagPrefix, ownTags + theirTags)
+        tags = refs(HubRevision.tagPrefix, ownTags + theirTags)
         converts = upstream?.converts ?? refs("refs/convert/", fetched("refs/convert/"))
         pullRequests = upstream?.pullRequests ?? refs("refs/pr/", fetched("refs/pr/"))
     }

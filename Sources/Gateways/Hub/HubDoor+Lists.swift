@@ -40,7 +40,7 @@ extension HubDoor {
     func refs(of name: String, _ visit: Visit, as caller: Store) async throws -> WebResponse {
         let main: Result<String, Refusal>
         do {
-            main = .success(try await snapshot(of: name, at: Resolver.main, visit, as: caller).commit)
+            main = .success(try await snapshot(of: name, at: HubRevision.main, visit, as: caller).commit)
         } catch let refusal as Refusal where refusal.status == .notFound {
             main = .failure(refusal)
         }
@@ -114,7 +114,7 @@ extension HubDoor {
         return .json(encoded: json, headers: ["Link": "<\(visit.origin)/api/models?\(kept)\(place)>; rel=\"next\""])
     }
 
-    private static func isMain(_ named: NamedVersion) -> Bool { [Resolver.main, "latest"].contains(named.word) }
+    private static func isMain(_ named: NamedVersion) -> Bool { [HubRevision.main, "latest"].contains(named.word) }
 
     private static func isListed(_ named: NamedVersion, by query: Query) -> Bool {
         let name = named.version.name.lowercased()

@@ -44,8 +44,8 @@ struct HubDoor: Sendable {
 
     /// This door, or one with a stale catalog if the cluster has no quorum and the address names what cannot change.
     private func door(for address: HubAddress, _ visit: Visit) async throws -> HubDoor {
-        let word = Resolver.word(of: address.revision)
-        guard word != Resolver.main, address.rest.first != "auth-check" else { return self }
+        let word = HubRevision.word(of: address.revision)
+        guard word != HubRevision.main, address.rest.first != "auth-check" else { return self }
         return try await visit.inTime {
             let asking = try await Caller(of: visit)
             let stale: HubDoor? = await catalog.withoutQuorum(for: address.name, as: asking.lister) { stale in
@@ -167,7 +167,7 @@ struct HubDoor: Sendable {
         let before = catalog.standbyReads
         var found = try await resolve(name, at: revision, visit, as: caller)
         found.mayBeFromStandby = catalog.standbyReads != before
-        let word = Resolver.word(of: revision)
+        let word = HubRevision.word(of: revision)
         if found.mayBeFromStandby, word != found.commit, let token = try visit.token() {
             uploads.premises.noteStandby(
                 answering: found.commit, for: Branch.ID(token: token.id, model: name.lowercased(), branch: word))
@@ -179,14 +179,14 @@ struct HubDoor: Sendable {
     private func resolve(_ name: String, at revision: String, _ visit: Visit, as caller: Store) async throws
         -> HubSnapshot
     {
-        let (word, headBy) = (Resolver.word(of: revision), NIODeadline.now() + TimeAmount(Limits.lookTime))
+        let (word, headBy) = (HubRevision.word(of: revision), NIODeadline.now() + TimeAmount(Limits.lookTime))
         return try await visit.inTime {
             if let found = try await catalog.pushedVersion(of: name, knownAs: revision, as: caller) {
                 return try await catalog.snapshot(of: found, as: caller)
             }
             // A repository that the caller has just made stores nothing, and is not the upstream's.
             let made = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
-            let isNew = made.contains(Resolver.main)
+            let isNew = made.contains(HubRevision.main)
             var known = try await catalog.history(of: name, as: caller)
             if known == nil, !catalog.isStale, pullThrough.upstream?.isPublic == true {
                 try await pullThrough.openIfPublic(name)
@@ -198,13 +198,13 @@ struct HubDoor: Sendable {
             }
             if made.contains(word) || !made.isEmpty && word == HubUploads.emptyCommit { return .empty }
             // A client goes on with the commit ID that an empty `main` has given it.
-            if [Resolver.main, HubUploads.emptyCommit].contains(Resolver.spelling(of: revision)),
-                history.version(at: Resolver.main) == nil, try await catalog.hasEmptyMain(history, as: caller)
+            if [HubRevision.main, HubUploads.emptyCommit].contains(HubRevision.spelling(of: revision)),
+                history.version(at: HubRevision.main) == nil, try await catalog.hasEmptyMain(history, as: caller)
             {
                 return .empty
             }
             let isThere =
-                history.wasPushed ? word != Resolver.main && !history.visible.isEmpty : history.home.fetched != nil
+                history.wasPushed ? word != HubRevision.main && !history.visible.isEmpty : history.home.fetched != nil
             throw isNew || isThere ? Refusal.noRevision(revision, of: name) : Refusal.noModel(name)
         }
     }
@@ -214,7 +214,7 @@ struct HubDoor: Sendable {
     private func snapshot(
         at revision: String, in history: History, fetches: Bool, headBy: NIODeadline, as caller: Store
     ) async throws -> HubSnapshot? {
-        let spelling = Resolver.spelling(of: revision)
+        let spelling = HubRevision.spelling(of: revision)
         var held: PullThrough.Held?
         if Catalog.isCommit(spelling), let mirror = history.mirror {
             held = try await FetchedModel(mirror, store: caller, catalog: catalog).holder(of: spelling).map {

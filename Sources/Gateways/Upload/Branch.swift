@@ -5,7 +5,7 @@ internal import Holdfast
 ///
 /// A commit to `main` makes no alias, so Hub clients go on seeing what `holdfast model push` publishes.
 struct Branch: Sendable {
-    static let main = Resolver.main
+    static let main = HubRevision.main
 
     /// Where a branch stands.
     struct Head: Sendable {
@@ -25,7 +25,7 @@ struct Branch: Sendable {
 
     /// Throws if no alias can have this name.
     init(_ revision: String, of author: Author, in catalog: Catalog) throws {
-        name = revision == "HEAD" ? Self.main : String(revision.trimmingPrefix(Resolver.branchPrefix))
+        name = revision == "HEAD" ? Self.main : String(revision.trimmingPrefix(HubRevision.branchPrefix))
         guard Names.isWord(name), name != "latest", UInt64(name) == nil, !Catalog.isCommit(name.lowercased()) else {
             throw Refusal(
                 .badRequest,

@@ -18,7 +18,7 @@ extension HubUploads {
         let body = try await visit.request.body.collect(upTo: Limits.jsonBytesMax)
         let asked = body.readableBytes == 0 ? nil : try Visit.decode(Question.self, from: body).startingPoint
         let start = asked ?? Branch.main
-        let exists = Self.exists("Reference \(Resolver.branchPrefix)\(branch.name)")
+        let exists = Self.exists("Reference \(HubRevision.branchPrefix)\(branch.name)")
         func requireFreeName() async throws {
             guard let taken = try await author.store.version(branch.name, of: author.name) else { return }
             if taken.aliases.contains(branch.name) { throw exists }
@@ -39,7 +39,7 @@ extension HubUploads {
             }
             return WebResponse(.ok)
         }
-        let from = Resolver.word(of: start)
+        let from = HubRevision.word(of: start)
         var beginsEmpty = from == Self.emptyCommit || empty.contains(from)
         if !beginsEmpty, from == Branch.main, let history = try await catalog.history(of: author.name, as: author.store)
         {
@@ -85,7 +85,7 @@ extension HubUploads {
             throw Refusal.noRevision(revision, of: author.name)
         }
         guard Names.isWord(tag), !Catalog.isCommit(tag.lowercased()),
-            ![Branch.main, "latest"].contains(Resolver.word(of: tag))
+            ![Branch.main, "latest"].contains(HubRevision.word(of: tag))
         else {
             throw Refusal(
                 .badRequest,

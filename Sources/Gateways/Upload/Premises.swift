@@ -105,7 +105,8 @@ struct Premises: Sendable {
 
     /// The same for a tag or a branch that begins at a revision. It would keep the old files, whatever is uploaded again.
     func requireBase(startingAt revision: String, of author: Author, in catalog: Catalog) async throws {
-        let id = Branch.ID(token: author.id.token, model: author.name.lowercased(), branch: Resolver.word(of: revision))
+        let id = Branch.ID(
+            token: author.id.token, model: author.name.lowercased(), branch: HubRevision.word(of: revision))
         guard uploads.value[id]?.base != nil else { return }
         let branch = try Branch(id.branch, of: author, in: catalog)
         try await requireBase(of: branch, at: try await branch.head().version)

@@ -51,16 +51,16 @@ extension FetchedModel {
 extension Store {
     /// Lets the revision that was imported name the version. Returns the ref if it has moved.
     func setRef(for revision: String, to version: ModelVersion) async throws(HoldfastError) -> String? {
-        let (name, word) = (version.name, Resolver.word(of: revision))
-        if revision == Resolver.main {
+        let (name, word) = (version.name, HubRevision.word(of: revision))
+        if revision == HubRevision.main {
             let move = try await setAlias("latest", of: name, to: version.version, allowIncomplete: true)
             return move.previous == move.version ? nil : "latest"
         }
-        guard Names.isWord(word), UInt64(word) == nil, !["latest", Resolver.main].contains(word),
+        guard Names.isWord(word), UInt64(word) == nil, !["latest", HubRevision.main].contains(word),
             version.fetchedCommit?.hasPrefix(word.lowercased()) == false,
             try await self.version(word, of: name)?.version != version.version
         else { return nil }
-        if revision.hasPrefix(Resolver.tagPrefix) {
+        if revision.hasPrefix(HubRevision.tagPrefix) {
             try await tag(version.version, of: name, as: word)
         } else {
             try await setAlias(word, of: name, to: version.version, if: .absent, allowIncomplete: true)

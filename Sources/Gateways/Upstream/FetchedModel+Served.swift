@@ -9,7 +9,7 @@ extension FetchedModel {
     func served(at revision: String, by record: MirrorRecord) async throws -> ModelVersion? {
         var commits: [String] = []
         if let ref = record.ref(for: revision) { commits = [try await servedCommit(of: ref), ref.commit] }
-        if revision == Resolver.main { commits += imports.filter(\.isLatest).map(\.commit) }
+        if revision == HubRevision.main { commits += imports.filter(\.isLatest).map(\.commit) }
         for commit in commits where !record.isBlocked(commit) {
             if let found = try await holder(of: commit) { return found }
         }

@@ -36,7 +36,7 @@ extension PullThrough {
         guard let upstream, Upstream.isRevision(revision) else { return try await served(in: history) }
         let hasKept =
             mirror.record.ref(for: revision) != nil
-            || revision == Resolver.main && mirror.imports.contains(where: \.isLatest)
+            || revision == HubRevision.main && mirror.imports.contains(where: \.isLatest)
         let (newest, isFresh): (Held, Bool)
         do {
             try history.requireCurrent()
@@ -71,7 +71,7 @@ extension PullThrough {
             try await attempt(ModelReference(name: name)) {
                 guard let history = try await catalog.history(of: name, as: store), !history.wasPushed else { return }
                 let anybody = upstream.withoutToken
-                var seen = try await Sighting(of: history, at: Resolver.main, in: anybody, catalog, store)
+                var seen = try await Sighting(of: history, at: HubRevision.main, in: anybody, catalog, store)
                 guard !seen.commit.isRestricted else { return }
                 try await seen.keep(for: history, from: anybody, catalog, store, onlyIfPublic: true)
             }.get()
@@ -99,7 +99,7 @@ extension PullThrough {
         let model = FetchedModel(mirror, store: caller, catalog: catalog)
         let revisions = mirror.record.refs.filter { !$0.commit.hasPrefix($0.revision.lowercased()) }.map(\.revision)
         var found: [(name: String, commit: String)] = []
-        for name in Set(revisions.map { $0.hasPrefix("refs/") ? $0 : Resolver.branchPrefix + $0 }).sorted() {
+        for name in Set(revisions.map { $0.hasPrefix("refs/") ? $0 : HubRevision.branchPrefix + $0 }).sorted() {
             guard let ref = mirror.record.ref(for: name) else { continue }
             found.append((name, try await model.servedCommit(of: ref)))
         }
@@ -162,7 +162,8 @@ extension PullThrough {
                         .notFound, "This gateway does not fetch \(name), because its own token may not pull that name.",
                         details: [Upstream.codeDetail: "RepoNotFound"])
                 }
-                var seen = try await Sighting(of: history, at: key.version ?? Resolver.main, in: asked, catalog, store)
+                var seen = try await Sighting(
+                    of: history, at: key.version ?? HubRevision.main, in: asked, catalog, store)
                 try await seen.keep(for: history, from: asked, catalog, store)
                 return seen
             }.get()

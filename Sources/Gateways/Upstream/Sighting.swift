@@ -94,7 +94,7 @@ struct Sighting: Sendable {
             changes.append(.point(revision: revision, commit: commit.sha, askedAt: askedAt))
         }
         // A stranger's pull request must not say what the model is for.
-        let card = revision == Resolver.main || record.upstreamName == nil ? commit.card.labels : record.card
+        let card = revision == HubRevision.main || record.upstreamName == nil ? commit.card.labels : record.card
         if record.upstreamName != commit.name || record.card != card {
             changes.append(.describe(upstreamName: commit.name, card: card))
         }

@@ -37,7 +37,7 @@ extension Upstream {
         where isWanted: (String) -> Bool = { _ in true }, admit: () throws -> Void = {},
         progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> Fetched {
-        let revision = Resolver.spelling(of: revision)
+        let revision = HubRevision.spelling(of: revision)
         return try await importing(name, at: revision) { upstream in
             guard Names.isModel(name) else {
                 throw HoldfastError(
@@ -56,7 +56,7 @@ extension Upstream {
                 fetched.movedRef = try await store.setRef(for: revision, to: result.model)
             } catch {
                 let isRefused = [.preconditionFailed, .alreadyExists, .permissionDenied].contains(error.code)
-                guard isRefused, revision != Resolver.main else {
+                guard isRefused, revision != HubRevision.main else {
                     let message = "\(result.model.reference) is imported, but no ref was set. \(error.message)"
                     throw HoldfastError(error.code, message, details: error.details)
                 }
@@ -82,7 +82,7 @@ extension Upstream {
     package func labelledFiles(
         of name: String, at revision: String, cachedIn store: Store?, where isWanted: (String) -> Bool
     ) async throws(HoldfastError) -> (commit: String, files: [FileSource], labels: [String: String]) {
-        let revision = Resolver.spelling(of: revision)
+        let revision = HubRevision.spelling(of: revision)
         return try await importing(name, at: revision) { upstream in
             let commit = try await upstream.commit(of: name, at: revision)
             var model: FetchedModel?

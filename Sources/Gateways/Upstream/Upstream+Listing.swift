@@ -32,8 +32,8 @@ extension Upstream {
     /// Whether a branch, a tag or a commit of the upstream can have this name.
     static func isRevision(_ text: String) -> Bool {
         // The short spelling must not have a shorter one.
-        let word = Resolver.word(of: text)
-        return Resolver.word(of: word) == word && text.utf8.count <= Limits.labelBytesMax
+        let word = HubRevision.word(of: text)
+        return HubRevision.word(of: word) == word && text.utf8.count <= Limits.labelBytesMax
             && text.utf8.allSatisfy { $0 > 0x20 }
             && text.utf8.split(separator: .slash, omittingEmptySubsequences: false).allSatisfy {
                 !"..".utf8.starts(with: $0)
@@ -79,7 +79,7 @@ extension Upstream {
 
     /// The branches and tags of a model.
     func refs(of name: String, withPullRequests: Bool) async throws -> HubRefs {
-        try await read(HubRefs.self, of: name, withPullRequests ? "refs?include_prs=1" : "refs", at: Resolver.main)
+        try await read(HubRefs.self, of: name, withPullRequests ? "refs?include_prs=1" : "refs", at: HubRevision.main)
     }
 
     private func read<Value: Decodable & Sendable>(

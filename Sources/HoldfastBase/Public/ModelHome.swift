@@ -33,11 +33,11 @@ public struct ModelHome: Codable, Sendable, Hashable {
     ///   - mayShare: whether this name may mean this other model.
     ///   - wasPushed: is asked about the model that a pointer names.
     package init<Failure>(
-        of asked: String, among spellings: [Resolver.Spelling], mayPull: (String) -> Bool, mayShare: (String) -> Bool,
+        of asked: String, among spellings: [ModelSpelling], mayPull: (String) -> Bool, mayShare: (String) -> Bool,
         wasPushed: (String) throws(Failure) -> Bool
     ) throws(Failure) {
         func isUsable(_ name: String) -> Bool { mayPull(name) && mayShare(name) }
-        let found = Resolver.home(of: asked, among: spellings, mayShare: isUsable)
+        let found = ModelSpelling.home(of: asked, among: spellings, mayShare: isUsable)
         (pushed, fetched) = (found.pushed.filter(isUsable), found.fetched.flatMap { isUsable($0) ? $0 : nil })
         isHidden = !mayPull(asked) && pushed.isEmpty && fetched == nil
         self.wasPushed = !found.pushed.isEmpty && !isHidden
@@ -83,7 +83,7 @@ extension [ModelVersion] {
             // Release 0.2.0 took the newest commit for `latest`, whoever had made it.
             guard let former = versions.filter({ !$0.isPartial }).latest, former.isFetched, former != versions.latest,
                 case let listings = versions.filter({ $0.fetchedCommit == former.fetchedCommit }).compactMap(\.fetched),
-                listings.allSatisfy({ $0.revision != Resolver.main && $0.upstreamName == nil }),
+                listings.allSatisfy({ $0.revision != HubRevision.main && $0.upstreamName == nil }),
                 let source = listings.compactMap(\.revision).first
             else { continue }
             let text =

@@ -3,7 +3,7 @@ internal import ReplicaCore
 
 extension ModelVersion {
     /// How the name of a partial version begins.
-    public static let partialPrefix = FetchedVersion.partialPrefix
+    public static let partialPrefix = MirrorRecord.entryPrefix
 
     /// Whether it is a whole commit of an upstream hub, which a gateway or an import has fetched.
     public var isFetched: Bool { origin.kind == .upstream }

@@ -79,7 +79,7 @@ extension ModelImport {
             StandardOutput.line("\(version.name)@\(ref) names this version now, also for Hub clients")
         }
         if let refusal = fetched.refusal {
-            let ref = Resolver.word(of: revision)
+            let ref = HubRevision.word(of: revision)
             StandardError.line(
                 "Note: \(version.name)@\(ref) does not name this version. \(refusal.message) To move an alias, type: "
                     + Shell.command(["model", "alias", "set", version.name, ref, version.version]))

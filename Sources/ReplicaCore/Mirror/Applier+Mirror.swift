@@ -40,7 +40,7 @@ extension Applier {
             case .block(let commit), .drop(let commit):
                 let isWhole = commit == MirrorRecord.whole
                 going += try MirrorReader.entries(
-                    of: name, beginning: isWhole ? FetchedVersion.partialPrefix : MirrorRecord.listingEntry(of: commit),
+                    of: name, beginning: isWhole ? MirrorRecord.entryPrefix : MirrorRecord.listingEntry(of: commit),
                     at: readPoint, rows: group.overlay)
             case .point, .serve, .describe, .markPrivate, .wrongBytes, .pin, .unpin, .unblock: break
             }
@@ -74,7 +74,7 @@ extension Applier {
         -> [StoredVersion]
     {
         var found: [StoredVersion] = []
-        for entry in entries where entry.hasPrefix(FetchedVersion.partialPrefix) {
+        for entry in entries where entry.hasPrefix(MirrorRecord.entryPrefix) {
             let stem = String(entry.prefix { $0 != "." })
             if let one = try MirrorReader.entry(stem, of: name, at: readPoint, rows: group.overlay) {
                 found.append(one)
@@ -109,7 +109,7 @@ extension Applier {
         throws(RowError) -> Refusal?
     {
         if origin.kind == .cache {
-            guard version.hasPrefix(FetchedVersion.partialPrefix) else {
+            guard version.hasPrefix(MirrorRecord.entryPrefix) else {
                 return Refusal(.invalidArgument, "No entry of the cache can be called \(version).")
             }
         } else if !origin.isBroughtIn,
@@ -150,7 +150,7 @@ extension MirrorRecord {
             let known = ref(for: revision)
             guard known?.commit != commit, known?.movedAt ?? 0 <= askedAt, !isBlocked(commit) else { return }
             // The short name of a new tag may have been a branch.
-            let same = known?.revision == revision || !revision.hasPrefix(Resolver.tagPrefix) ? known : nil
+            let same = known?.revision == revision || !revision.hasPrefix(HubRevision.tagPrefix) ? known : nil
             var ref = Ref(revision: revision, commit: commit, served: same?.served ?? [commit], movedAt: now)
             ref.earlier = same?.earlier
             set(ref)
@@ -189,10 +189,10 @@ extension MirrorRecord {
 
     private mutating func set(_ new: Ref) {
         var new = new
-        new.revision = Resolver.spelling(of: new.revision)
+        new.revision = HubRevision.spelling(of: new.revision)
         refs.removeAll { $0.revision == new.revision }
         refs.append(new)
-        if refs.count > Limits.mirrorRefsMax, let oldest = refs.firstIndex(where: { $0.revision != Resolver.main }) {
+        if refs.count > Limits.mirrorRefsMax, let oldest = refs.firstIndex(where: { $0.revision != HubRevision.main }) {
             refs.remove(at: oldest)
         }
     }

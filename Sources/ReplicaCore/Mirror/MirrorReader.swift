@@ -48,7 +48,7 @@ package enum MirrorReader {
 
     /// The entries of a model that are not deleted.
     package static func entries<Rows: RowReader & ~Copyable>(
-        of name: String, beginning start: String = FetchedVersion.partialPrefix, at point: ReadPoint,
+        of name: String, beginning start: String = MirrorRecord.entryPrefix, at point: ReadPoint,
         rows: borrowing Rows
     ) throws(RowError) -> [StoredVersion] {
         try ModelReader.models(.prefix(ModelName.key(name, start)), at: point, rows: rows).filter {

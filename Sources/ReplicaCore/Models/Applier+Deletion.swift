@@ -104,7 +104,7 @@ extension Applier {
             let table = try refs(of: name, &group)
             return try (latest(of: name, in: table, &group)?.version ?? "") == expected ? nil : .latestHasChanged(name)
         case .listingsAsAt(let revision):
-            let listings = KeySelector.prefix(ModelName.key(name, FetchedVersion.listingPrefix))
+            let listings = KeySelector.prefix(ModelName.key(name, MirrorRecord.listingPrefix))
             // This range covers all commit IDs. It starts at "0-", because `key` encodes "0" as a number.
             let commits = KeySelector.range(from: ModelName.key(name, "0-"), below: ModelName.key(name, "g"))
             var changed = try versions(listings, changedAfter: revision, &group)

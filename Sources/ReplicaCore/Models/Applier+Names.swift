@@ -19,7 +19,7 @@ extension Applier {
     /// The same for any import or listing.
     func refusal(ofFetching name: String, isReturning: Bool, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
         let (spellings, policies) = (try spellings(of: name, &group), access.policies.covering(name))
-        let found = Resolver.home(of: name, among: spellings) { other in policies.allSatisfy { $0.covers(other) } }
+        let found = ModelSpelling.home(of: name, among: spellings) { other in policies.allSatisfy { $0.covers(other) } }
         guard let home = found.fetched, home != name, !isReturning || home.lowercased() != name.lowercased() else {
             return nil
         }
@@ -49,7 +49,7 @@ extension Applier {
     /// Refuses the first commit of a Hub client to a name that means another model.
     func refusal(ofHiding name: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
         let spellings = try spellings(of: name, &group)
-        let found = Resolver.home(of: name, among: spellings) { _ in true }
+        let found = ModelSpelling.home(of: name, among: spellings) { _ in true }
         let hidesPushed = spellings.contains(where: \.holdsPushed) && found.pushed != [name]
         guard hidesPushed || found.pushed.isEmpty && found.fetched != nil else { return nil }
         return Refusal(
@@ -63,7 +63,7 @@ extension Applier {
         throws(RowError) -> Refusal?
     {
         let commit = version.fetched?.commit ?? version.word
-        let keys = KeySelector.prefix(ModelName.key(name, FetchedVersion.listingPrefix + commit))
+        let keys = KeySelector.prefix(ModelName.key(name, MirrorRecord.listingPrefix + commit))
         guard try versions(keys, &group).allSatisfy(\.record.isDeleted) else { return nil }
         return Refusal(.preconditionFailed, "Somebody has deleted \(name)@\(commit) during its fetch.")
     }
@@ -81,7 +81,7 @@ extension Applier {
         return found
     }
 
-    private func spellings(of name: String, _ group: inout ApplyGroup) throws(RowError) -> [Resolver.Spelling] {
+    private func spellings(of name: String, _ group: inout ApplyGroup) throws(RowError) -> [ModelSpelling] {
         group.overlay.settle()
         return try ModelReader.spellings(of: name, at: readPoint, rows: group.overlay)
     }

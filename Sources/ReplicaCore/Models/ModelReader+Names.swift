@@ -32,9 +32,9 @@ extension ModelReader {
     /// The models whose names differ from this one in letter case at most, also those that are deleted for good.
     package static func spellings<Rows: RowReader & ~Copyable>(
         of name: String, at point: ReadPoint, rows: borrowing Rows
-    ) throws(RowError) -> [Resolver.Spelling] {
+    ) throws(RowError) -> [ModelSpelling] {
         let (upper, lower) = (Array("\(name.uppercased())@".utf8), Array("\(name.lowercased())@".utf8))
-        var (found, from) = ([Resolver.Spelling](), upper)
+        var (found, from) = ([ModelSpelling](), upper)
         while let next = try firstName(from: from, at: point, rows: rows) {
             if next.lowercased() == name.lowercased() { found.append(try spelling(next, at: point, rows: rows)) }
             // Goes on at the first spelling behind the name that was found. Capitals sort first.
@@ -69,10 +69,10 @@ extension ModelReader {
     /// What one model holds. It reads no further than the first pushed version, and passes over fetched files.
     package static func spelling<Rows: RowReader & ~Copyable>(
         _ name: String, at point: ReadPoint, rows: borrowing Rows
-    ) throws(RowError) -> Resolver.Spelling {
+    ) throws(RowError) -> ModelSpelling {
         let prefix = ModelName.keys(of: name)
         let files = prefix + MirrorRecord.filePrefix.utf8
-        var spelling = Resolver.Spelling(name: name)
+        var spelling = ModelSpelling(name: name)
         for (var from, below) in [(files + [0xFF], prefix + [0xFF]), (prefix, files)] {
             while !spelling.holdsPushed {
                 let page = try models(.range(from: from, below: below), limit: 64, at: point, rows: rows)
@@ -230,7 +230,7 @@ extension ModelReader {
     }
 }
 
-extension Resolver.Spelling {
+extension ModelSpelling {
     fileprivate mutating func add(_ version: StoredVersion) {
         let isPushed = [.push, .branch].contains(version.origin.kind)
         wasPushed = wasPushed || isPushed

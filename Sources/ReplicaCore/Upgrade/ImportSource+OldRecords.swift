@@ -6,7 +6,7 @@ extension ImportSource {
     func oldLatest(among usable: [StoredVersion]) -> StoredVersion? {
         let old = records.filter { $0.version.record.origin == nil }
         let (keys, known) = (Set(usable.map(\.recordKeyBytes)), old.map(\.version.resolvable))
-        let onMain = Set(known.filter { $0.fetched?.revision == Resolver.main }.compactMap { $0.fetched?.commit })
+        let onMain = Set(known.filter { $0.fetched?.revision == HubRevision.main }.compactMap { $0.fetched?.commit })
         let ranked = known.indices.map { place -> Resolver.Version in
             var version = known[place]
             version.order = UInt64(place + 1)

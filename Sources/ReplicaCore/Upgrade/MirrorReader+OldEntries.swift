@@ -17,7 +17,7 @@ extension MirrorReader {
         record.sameAs = entries.compactMap { $0.fetched?.sameAs }.last
         record.addOldRefs(among: all.map(\.resolvable))
         let listings = entries.filter { $0.isListing && $0.fetched?.upstreamName != nil }
-        let main = record.ref(for: Resolver.main)?.commit
+        let main = record.ref(for: HubRevision.main)?.commit
         let described = listings.last { $0.origin.commit == main } ?? listings.last
         record.card = MirrorRecord.card(in: described?.record.notes.labels ?? [:])
         // That release promised to keep what it had fetched.
@@ -54,14 +54,14 @@ extension MirrorRecord {
     fileprivate mutating func addOldRefs(among all: [Resolver.Version]) {
         let whole = Set(all.filter { !$0.isDeleted && $0.fetched?.isPartial == false }.map(\.fetched?.commit))
         let listings = all.filter { !$0.isDeleted && $0.fetched.map { $0.revision ?? $0.commit != $0.commit } == true }
-        var groups = Dictionary(grouping: listings) { Resolver.word(of: $0.fetched?.revision ?? "") }
+        var groups = Dictionary(grouping: listings) { HubRevision.word(of: $0.fetched?.revision ?? "") }
         // `main` also meant a whole commit that has no listing.
-        (groups[""], groups[Resolver.main]) = (nil, all)
+        (groups[""], groups[HubRevision.main]) = (nil, all)
         for (word, group) in groups.sorted(by: { $0.key < $1.key }) {
             var own = MirrorRecord()
-            let others = word.hasPrefix("refs/") ? [] : [Resolver.tagPrefix + word, Resolver.branchPrefix + word]
+            let others = word.hasPrefix("refs/") ? [] : [HubRevision.tagPrefix + word, HubRevision.branchPrefix + word]
             let asked = Set(group.compactMap(\.fetched?.revision))
-            let spellings = ([word] + others).filter { Resolver.spelling(of: $0) == $0 }
+            let spellings = ([word] + others).filter { HubRevision.spelling(of: $0) == $0 }
             // A spelling that nobody has asked for gets a ref only if the others do not give its commit.
             for spelling in spellings.filter(asked.contains) + spellings.filter({ !asked.contains($0) }) {
                 guard case .upstream(let kept) = Resolver.meaning(of: spelling, among: group) else {

@@ -66,10 +66,10 @@ extension Store {
         return try await router.call(NameRequests.named, page, consistency, deadline: deadline).names
     }
 
-    /// The versions that are not deleted for good, with the listings from which `latest` follows.
+    /// The versions that are not deleted for good, with the listings of the cache but without its files.
     package func withListings(of name: String?, _ consistency: ReadConsistency) async throws(HoldfastError)
         -> [ModelVersion]
     {
-        try await versions(ModelFilter(name: name, partialPrefix: FetchedVersion.listingPrefix), consistency)
+        try await versions(ModelFilter(name: name, partialPrefix: MirrorRecord.listingPrefix), consistency)
     }
 }
