@@ -73,9 +73,9 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     /// Until when a deleted version can be undeleted, in milliseconds since 1970. Nil for all others.
     public var freedAfterMilliseconds: UInt64?
     /// For a retired version, the revision of its last change: the retirement, or a later deletion or undelete.
-    /// Release 0.2.0 does not send it.
+    /// Only clients of release 0.3.0 read it.
     package var retiredRevision: Revision?
-    /// The revision of its deletion, while that can be undone. Release 0.2.0 does not send it.
+    /// The revision of its deletion, while that can be undone. Only clients of release 0.3.0 read it.
     package var deletedRevision: Revision?
 
     /// Names exactly this version.

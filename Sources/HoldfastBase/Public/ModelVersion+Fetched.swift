@@ -1,4 +1,4 @@
-package import Primitives
+internal import Primitives
 internal import ReplicaCore
 
 extension ModelVersion {
@@ -17,11 +17,8 @@ extension ModelVersion {
 
     /// The labels that mark a version as fetched. Its name must begin with the commit, or with `partialPrefix`.
     ///
-    /// - Parameter date: the time of the commit as in RFC 3339, in UTC. Among commits without a listing,
-    ///   it decides which is `latest`.
+    /// - Parameter date: the time of the commit as in RFC 3339, in UTC.
     public static func labels(fetching name: String, commit: String, date: String) -> [String: String] {
         [FetchedVersion.nameLabel: name, FetchedVersion.commitLabel: commit, FetchedVersion.dateLabel: date]
     }
-
-    package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: labels) }
 }

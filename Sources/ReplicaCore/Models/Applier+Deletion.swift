@@ -95,33 +95,6 @@ extension Applier {
         return outcome
     }
 
-    private mutating func refusal(
-        unless condition: Deletion.Condition?, in name: String, _ group: inout ApplyGroup
-    ) throws(RowError) -> Refusal? {
-        switch condition {
-        case nil: return nil
-        case .latest(let expected):
-            let table = try refs(of: name, &group)
-            return try (latest(of: name, in: table, &group)?.version ?? "") == expected ? nil : .latestHasChanged(name)
-        case .listingsAsAt(let revision):
-            let listings = KeySelector.prefix(ModelName.key(name, MirrorRecord.listingPrefix))
-            // This range covers all commit IDs. It starts at "0-", because `key` encodes "0" as a number.
-            let commits = KeySelector.range(from: ModelName.key(name, "0-"), below: ModelName.key(name, "g"))
-            var changed = try versions(listings, changedAfter: revision, &group)
-            changed += try versions(commits, changedAfter: revision, &group).filter {
-                $0.name == name && $0.fetched != nil
-            }
-            // The earlier steps of the same deletion do not count.
-            guard changed.contains(where: { !$0.record.isDeleted || $0.publishedRevision > revision }) else {
-                return nil
-            }
-            return Refusal(
-                .preconditionFailed,
-                "A commit of \(name) was fetched or changed during the deletion. Try again."
-            )
-        }
-    }
-
     /// Marks versions that are not deleted as retired.
     private mutating func retire(
         _ versions: [String], of name: String, _ group: inout ApplyGroup

@@ -7,16 +7,6 @@ extension Applier {
     ///
     /// - Parameter isReturning: it comes back from a deletion or a bucket. Stores of release 0.2.0 may have two names that
     ///   differ only in letter case, so that is allowed then.
-    func refusal(ofFetched version: Resolver.Version, in name: String, isReturning: Bool, _ group: inout ApplyGroup)
-        throws(RowError) -> Refusal?
-    {
-        guard featureVersion >= FeatureVersion.fifth, let fetched = version.fetched,
-            !fetched.isPartial || fetched.revision != nil
-        else { return nil }
-        return try refusal(ofFetching: name, isReturning: isReturning, &group)
-    }
-
-    /// The same for any import or listing.
     func refusal(ofFetching name: String, isReturning: Bool, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
         let (spellings, policies) = (try spellings(of: name, &group), access.policies.covering(name))
         let found = ModelSpelling.home(of: name, among: spellings) { other in policies.allSatisfy { $0.covers(other) } }
@@ -32,20 +22,6 @@ extension Applier {
         )
     }
 
-    /// Refuses a commit of a Hub client that would hide another model, or take the name of a lost version.
-    func refusal(ofCommit wanted: Publication, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
-        guard featureVersion >= FeatureVersion.fifth, wanted.notes.labels[Resolver.authorLabel] != nil, !wanted.isCopy,
-            let latest = wanted.ifLatest
-        else { return nil }
-        guard latest.isEmpty else {
-            guard let number = wanted.version.flatMap(Resolver.numbered)?.number,
-                number < (try Leaps.last(before: .max, at: readPoint, rows: group.overlay))
-            else { return nil }
-            return Refusal(.alreadyExists, "A version that a failover or a restore has lost may have had this name.")
-        }
-        return try refusal(ofHiding: wanted.name, &group)
-    }
-
     /// Refuses the first commit of a Hub client to a name that means another model.
     func refusal(ofHiding name: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
         let spellings = try spellings(of: name, &group)
@@ -56,29 +32,6 @@ extension Applier {
             .preconditionFailed,
             "Somebody has \(hidesPushed ? "pushed" : "fetched") \(name), perhaps in another letter case, so nothing "
                 + "was published. \(hidesPushed ? "Upload again to add to that model." : "Choose another name.")")
-    }
-
-    /// Refuses the whole version of a commit whose listings are all deleted. It would undo that deletion.
-    mutating func refusal(ofUnlisted version: Resolver.Version, in name: String, _ group: inout ApplyGroup)
-        throws(RowError) -> Refusal?
-    {
-        let commit = version.fetched?.commit ?? version.word
-        let keys = KeySelector.prefix(ModelName.key(name, MirrorRecord.listingPrefix + commit))
-        guard try versions(keys, &group).allSatisfy(\.record.isDeleted) else { return nil }
-        return Refusal(.preconditionFailed, "Somebody has deleted \(name)@\(commit) during its fetch.")
-    }
-
-    /// The versions under these keys, also the deleted ones.
-    mutating func versions(_ keys: KeySelector, changedAfter revision: UInt64 = 0, _ group: inout ApplyGroup)
-        throws(RowError) -> [StoredVersion]
-    {
-        var (all, found) = (RowAllowance(.max, at: readPoint), [StoredVersion]())
-        for kv in try read(RangeQuery(keys, space: .system), bytesMax: .max, &all, &group).kvs
-        where kv.modRevision > revision {
-            guard let version = StoredVersion(kv) else { throw .corrupted("the row of a model version") }
-            found.append(version)
-        }
-        return found
     }
 
     private func spellings(of name: String, _ group: inout ApplyGroup) throws(RowError) -> [ModelSpelling] {

@@ -246,15 +246,3 @@ extension [UInt8] {
         part.isEmpty ? nil : indices.dropFirst(start).first { self[$0...].starts(with: part) }.map { $0 + part.count }
     }
 }
-
-extension StoredVersion {
-    /// Nil for a version that was pushed.
-    package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: record.notes.labels) }
-
-    /// What the `Resolver` needs to find `latest`.
-    var resolvable: Resolver.Version {
-        Resolver.Version(
-            name: name, word: version, labels: record.notes.labels, order: publishedRevision,
-            isDeleted: record.isDeleted, isRetired: record.isRetired)
-    }
-}

@@ -1,6 +1,6 @@
 internal import Primitives
 
-/// The order of a model's versions. The highest is `latest`.
+/// The order in which a model's versions are listed. In a model without refs, the highest is `latest`.
 ///
 /// Whole numbers come after all other versions. The others are in natural order: runs of digits compare by value.
 package struct VersionOrder: Sendable {

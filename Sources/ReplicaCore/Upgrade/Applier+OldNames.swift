@@ -143,6 +143,16 @@ extension Placement {
 }
 
 extension StoredVersion {
+    /// Nil for a version that was pushed.
+    package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: record.notes.labels) }
+
+    /// What the `Resolver` needs to find `latest`.
+    var resolvable: Resolver.Version {
+        Resolver.Version(
+            name: name, word: version, labels: record.notes.labels, order: publishedRevision,
+            isDeleted: record.isDeleted, isRetired: record.isRetired)
+    }
+
     /// The tag as which a Hub client has published it, up to feature version 5.
     package var oldTag: String? { record.origin == nil ? resolvable.tag.flatMap { Names.isWord($0) ? $0 : nil } : nil }
 }

@@ -1,6 +1,7 @@
 internal import ModelFiles
 internal import NIOCore
 internal import Primitives
+internal import ReplicaCore
 
 // How an operator governs the mirror. A reference names a model, or one of its commits.
 extension Store {

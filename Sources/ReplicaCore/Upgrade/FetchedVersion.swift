@@ -1,4 +1,8 @@
-/// What the labels say of a version that was fetched from an upstream hub. They mean this from feature version 4 on.
+internal import Primitives
+
+/// What the labels say of a version that was fetched from an upstream hub, in feature versions 4 and 5.
+///
+/// The `Resolver` and the migration read them. New entries and imports still get them, for gateways of release 0.3.0.
 ///
 /// Such a version is either a whole commit of the upstream, or it is *partial*: one file, the list of a commit's files,
 /// or a pointer to the model that keeps the files of this name.

@@ -1,13 +1,13 @@
-/// Decides what a name and a revision mean. Nodes, backups, gateways, followers and the command line all ask here.
+internal import Primitives
+
+/// What `latest` and a revision meant up to release 0.3.0, when labels and the order of names decided that.
 ///
-/// ```
-///  name ──home──▶ model ──meaning──▶ version, or a revision to ask the upstream for
-///                          └─ latest
-/// ```
+/// The state machine follows these rules for a model that has no refs yet, and the migration makes the refs from them.
+/// Readers of that time's backups, bucket records and cache entries use them too, and so does `latest-corrected`.
+///
 /// Invariants:
 /// 1. A fetched commit is `latest` only if the upstream's `main` has named it, and only while nothing pushed is visible.
 /// 2. Tags, and branches other than `main`, never move `latest`.
-/// 3. A name that was ever pushed, in any letter case, does not mean a branch of the upstream.
 package enum Resolver {
     /// The label of a version that a Hub client has made for a branch or a tag, such as `refs/heads/dev`. A fetched
     /// commit of another branch gets it when it leaves its listings behind.

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Primitives
+@testable import ReplicaCore
 
 @Suite struct ResolverTests {
     /// The versions of one model, in the order of their publishing.
