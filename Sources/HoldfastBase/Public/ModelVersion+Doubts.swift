@@ -30,7 +30,10 @@ extension [ModelVersion] {
                 + "get the one that they type. Keep one, and copy the others to new names."
             return (isUrgent: false, text: text, command: "holdfast model list \(names[0])")
         }
-        for (_, versions) in models.sorted(by: { $0.key < $1.key }) {
+        for (_, all) in models.sorted(by: { $0.key < $1.key }) {
+            // The labels of later versions and entries do not say which branch has named them.
+            let versions = all.filter { $0.recordedOrigin == nil }
+            guard all.allSatisfy({ $0.recordedOrigin == nil || $0.isPartial }) else { continue }
             // Release 0.2.0 took the newest commit for `latest`, whoever had made it.
             guard let former = versions.filter({ !$0.isPartial }).oldLatest, former.isFetched,
                 former != versions.oldLatest,
