@@ -32,15 +32,6 @@ def lose(old, new, lost, meanwhile):
     await_standby(new, old)
 
 
-def lose_and_replay(world, shared, lost, meanwhile, status=0, says="", options=()):
-    """Calls the first two functions with the old primary, and the last with the new one, which it returns."""
-    old, new = pair(world)
-    shared(old)
-    lose(old, new, lost, meanwhile)
-    old(*REPLAY, *options, status=status, says=says)
-    return new
-
-
 def refs(site):
     return {f"{row['name']}@{row['alias']}": row["version"] for row in site.json("model", "alias", "list")["aliases"]}
 
