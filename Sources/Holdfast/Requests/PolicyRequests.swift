@@ -79,7 +79,7 @@ extension Call {
         if let allowingIncomplete {
             var wholeness = found.wholeness
             if !found.hasWeights, let configuration = found.configuration,
-                try await followsWeights(model, labels: publication.notes.labels)
+                try await followsWeights(model, publication)
             {
                 wholeness.noteLostWeights(beside: configuration)
             }
@@ -114,8 +114,9 @@ extension Call {
 
     /// Whether a push follows a latest version that has weights, or has lost them. A fetch may be of one file, and a
     /// Hub client's commit is held against its own branch.
-    private func followsWeights(_ model: ModelVersion, labels: [String: String]) async throws(HoldfastError) -> Bool {
-        guard labels[Resolver.parentLabel] == nil,
+    private func followsWeights(_ model: ModelVersion, _ publication: Publication) async throws(HoldfastError) -> Bool {
+        let labels = publication.notes.labels
+        guard publication.placement?.isCommit != true, labels[Resolver.parentLabel] == nil,
             FetchedVersion(name: model.name, version: model.version, labels: labels) == nil
         else { return false }
         let keeper = parts.chunks.keeper
