@@ -150,9 +150,10 @@ struct Catalog: Sendable {
     /// Without a quorum, what `find` gives with a stale catalog. It must give nil unless the request names content that
     /// cannot change: a version by its own name, a full commit ID, or a digest. Keeps (4).
     ///
-    /// - Returns: nil if there is a quorum, or if `find` fails. The ordinary way then gives the answer or the reason.
-    func withoutQuorum<Value>(for name: String, as caller: Store, _ find: (Catalog) async throws -> Value?) async
-        -> Value?
+    /// - Returns: nil if there is a quorum, or if `find` refuses. The ordinary way then gives the answer or the reason.
+    /// - Throws: if no node answers at all, because no time is left for the ordinary way.
+    func withoutQuorum<Value>(for name: String, as caller: Store, _ find: (Catalog) async throws -> Value?)
+        async throws -> Value?
     {
         guard Names.isModel(name), shared.state.withLock({ .now >= $0.standbyUntil }) else { return nil }
         do {
@@ -163,7 +164,12 @@ struct Catalog: Sendable {
         }
         var stale = self
         stale.isStale = true
-        return try? await find(stale)
+        do {
+            return try await find(stale)
+        } catch {
+            guard (error as? HoldfastError)?.code != .unavailable else { throw error }
+            return nil
+        }
     }
 
     /// Reads what is newest. A standby cannot know that, and answers with what it has.

@@ -48,7 +48,7 @@ struct HubDoor: Sendable {
         guard word != HubRevision.main, address.rest.first != "auth-check" else { return self }
         return try await visit.inTime {
             let asking = try await Caller(of: visit)
-            let stale: HubDoor? = await catalog.withoutQuorum(for: address.name, as: asking.lister) { stale in
+            let stale: HubDoor? = try await catalog.withoutQuorum(for: address.name, as: asking.lister) { stale in
                 var door = self
                 door.catalog = stale
                 let caller = try await asking.reader(of: address.name, in: stale)

@@ -84,7 +84,7 @@ struct OCIDoor: Sendable {
         let isManifest = kind == "manifests"
         var found: (part: OCIImage.Part, model: Model)?
         if word != "latest" {
-            found = await catalog.withoutQuorum(for: name, as: asking.lister) { stale in
+            found = try await catalog.withoutQuorum(for: name, as: asking.lister) { stale in
                 var door = self
                 door.catalog = stale
                 return try await door.find(word, isManifest: isManifest, of: name, for: asking, visit)

@@ -74,7 +74,7 @@ struct S3Door: Sendable {
         // An empty location means us-east-1.
         if visit.query["location"] != nil { return S3Document("LocationConstraint").response() }
         do {
-            let catalog = await door(for: (visit.query["prefix"] ?? "") + "/", caller).catalog
+            let catalog = try await door(for: (visit.query["prefix"] ?? "") + "/", caller).catalog
             return try await S3Listing(visit.query).answer(from: catalog, for: caller)
         } catch var refusal as Refusal where refusal.status == .notFound {
             // S3 has no other 404 for a listing. `s5cmd sync` takes any other code for an empty folder, and succeeds.
@@ -84,10 +84,10 @@ struct S3Door: Sendable {
     }
 
     /// This door, or one with a stale catalog if the cluster has no quorum and the key names a version.
-    private func door(for text: String, _ asking: Caller) async -> S3Door {
+    private func door(for text: String, _ asking: Caller) async throws -> S3Door {
         guard let key = S3Key(text), !key.word.isEmpty else { return self }
         var door = self
-        let stale: Catalog? = await catalog.withoutQuorum(for: key.name, as: asking.lister) { stale in
+        let stale: Catalog? = try await catalog.withoutQuorum(for: key.name, as: asking.lister) { stale in
             try await key.version(in: stale, as: asking.reader(of: key.name, in: stale)) == nil ? nil : stale
         }
         door.catalog = stale ?? catalog
