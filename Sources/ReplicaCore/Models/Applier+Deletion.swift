@@ -18,7 +18,7 @@ extension Applier {
             guard let model = try model(name, version, &group) else { return .refused(.noVersion(name, version)) }
             named.append(model)
             if hides, !deletion.isForced, let ref = table.naming(version).first(where: { $0.name != version }) {
-                return .refused(.isProtected(name, version, by: ref.name))
+                return .refused(.isProtected(name, version, by: ref.name, isTag: ref.isTag))
             }
             switch (model.record.state, deletion.state) {
             case (.freed, .undeleted): return .refused(.isDeleted(name, version, isFreed: true))

@@ -119,10 +119,12 @@ extension Refusal {
                 + "with: holdfast model log \(name)")
     }
 
-    /// An alias protects its version.
-    package static func isProtected(_ name: String, _ version: String, by alias: String) -> Refusal {
-        Refusal(
+    /// An alias or a tag protects its version.
+    package static func isProtected(_ name: String, _ version: String, by ref: String, isTag: Bool) -> Refusal {
+        let (kind, step) = isTag ? ("tag", "Delete") : ("alias", "Move")
+        return Refusal(
             .preconditionFailed,
-            "The alias \(alias) protects \(name)@\(version). Move the alias first, or add --force to delete it too.")
+            "The \(kind) \(ref) protects \(name)@\(version). \(step) the \(kind) first, or add --force to delete it too."
+        )
     }
 }

@@ -172,7 +172,8 @@ extension Store {
         // The cluster checks each step. This check keeps the first steps from being done when a later one must fail.
         for model in models where !force {
             guard let ref = model.protectors.first else { continue }
-            throw HoldfastError(ReplicaCore.Refusal.isProtected(name, model.version, by: ref))
+            throw HoldfastError(
+                ReplicaCore.Refusal.isProtected(name, model.version, by: ref, isTag: model.tags.contains(ref)))
         }
         let versions = models.map(\.version)
         let cost = try await cost(of: name, versions, isNow: now)
