@@ -37,7 +37,7 @@ def test_pages_give_the_same_as_sorting_everything(world):
     for number in range(2, numbers):
         commit(door, "m", inline("f", b"%d" % number))
     for word in WORDS:
-        door.request("POST", "/api/models/m/tag/1", {"tag": word})
+        site("model", "copy", "m@1", f"m@{word}")
     words = [*map(str, range(2, numbers)), *WORDS]
     aliases = ["prod", "v1.0"]
     for alias in aliases:

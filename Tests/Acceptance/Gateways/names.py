@@ -40,7 +40,7 @@ def imports(store, hub, name, *options, **expected):
 def load(door, name, revision="main", paths=None):
     """The files that a Hub client gets. It asks for the commit, and then for the files of that."""
     info = door.get(f"/api/models/{name}/revision/{quoted(revision)}").json
-    return {path: door.get(f"/{name}/resolve/{info['sha']}/{path}").body
+    return {path: door.get(f"/{name}/resolve/{info['sha']}/{urllib.parse.quote(path)}").body
             for path in paths or [each["rfilename"] for each in info["siblings"]]}
 
 

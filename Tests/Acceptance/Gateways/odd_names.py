@@ -10,7 +10,7 @@ from harness.hub_commits import commit, inline
 from harness.sites import Local
 from harness.waits import eventually
 
-from .names import BOTH_ORDERS, NAME, gateway, imports, load, means, model, quoted, with_two_names
+from .names import BOTH_ORDERS, NAME, gateway, imports, load, model, quoted, with_two_names
 
 
 def test_a_revision_with_two_prefixes_is_none(world):
@@ -34,7 +34,7 @@ def test_a_stranger_who_moves_to_an_old_name_stays_apart(world):
     hub.renamed["other/x"] = "gpt2"
     same(load(door, "other/x"), theirs, "the stranger's name has")
     for name in ("gpt2", "maker/gpt2"):
-        means(door, name, files)
+        same(load(door, name), files, f"{name} has")
 
 
 @BOTH_ORDERS
