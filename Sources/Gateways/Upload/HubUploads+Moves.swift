@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import NIOHTTP1
 
@@ -79,11 +80,11 @@ extension HubUploads {
             }
             // `latest` comes first, so that the move stops if somebody has committed to the new name.
             if let latest = versions.first(where: \.isLatest) {
-                try await set("latest", to: latest.version, of: target)
+                try await set("latest", to: latest, of: target)
             }
-            for copy in versions.map(Copy.init) {
-                for alias in copy.aliases { try await set(alias, to: copy.version, of: target) }
-                for tag in copy.tags { try await set(tag, to: copy.version, of: target, isTag: true) }
+            for version in versions {
+                for alias in Copy(version).aliases { try await set(alias, to: version, of: target) }
+                for tag in Copy(version).tags { try await set(tag, to: version, of: target, isTag: true) }
             }
         } catch  where hasCopied {
             var refusal = Refusal(error)
@@ -95,10 +96,14 @@ extension HubUploads {
     }
 
     /// Makes a ref, unless another process has done so for the same move.
-    private func set(_ ref: String, to version: String, of target: Author, isTag: Bool = false) async throws {
+    private func set(_ ref: String, to model: ModelVersion, of target: Author, isTag: Bool = false) async throws {
+        let version = model.version
         do throws(HoldfastError) {
             if isTag {
                 try await target.store.tag(version, of: target.name, as: ref)
+            } else if ["latest", HubRevision.main].contains(ref) || model.origin.kind == .branch {
+                // A commit may have left this ref in the middle of an upload.
+                try await target.store.createAfterImport(ref, of: target.name, at: version)
             } else {
                 try await target.store.setAlias(ref, of: target.name, to: version, if: .absent, allowIncomplete: true)
             }

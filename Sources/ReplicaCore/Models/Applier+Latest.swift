@@ -5,7 +5,7 @@ extension Applier {
     private struct Stop {
         var version: String
         var isByHub = false
-        /// Whether only the order of release 0.3.0 puts it here. That order leaves deleted versions out.
+        /// Whether it is what `latest` named at the migration, or lies behind that.
         var isOld = false
     }
 
@@ -43,14 +43,17 @@ extension Applier {
         case .failure(let refusal): return .refused(refusal)
         case .success(let version): entry.version = version
         }
-        (table.latest.version, table.latest.served) = (entry.version, entry.version)
+        let isByHub = try isHubMove(asked, to: entry.version ?? word, &group)
+        (table.latest.version, table.latest.served) = (entry.version, isByHub ? old.served : entry.version)
         // In release 0.3.0, a read moved `latest`. Setting it to that version pins the model, which the log must show.
         let stored = try model(name, entry.version ?? word, &group)
         let wasByRead = stored?.record.origin == nil && stored?.origin.kind == .upstream
         guard table.latest != old || wasByRead else { return .alias(entry) }
         begin(&group)
         try write(table, of: name, &group)
-        try log(entry.kind, name, version: entry.version, alias: asked.alias, previous: old.version, &group)
+        try log(
+            entry.kind, name, version: entry.version, alias: asked.alias, previous: old.version,
+            by: isByHub ? .hubCommit : .command, &group)
         entry.revision = commit(&group)
         return .alias(entry)
     }
@@ -89,7 +92,11 @@ extension Applier {
         } from: {
             $0 == old.version || returned.contains($0)
         }
-        if found.latest != nil { try settleLatest(at: found, in: &table, of: name, by: .undelete, &group) }
+        // A version that an import has brought back lies on the line too, and must not come forward with these.
+        guard [found.latest, found.served].contains(where: { $0.map { returned.contains($0.version) } == true }) else {
+            return
+        }
+        try settleLatest(at: found, in: &table, of: name, by: .undelete, &group)
     }
 
     private mutating func settleLatest(
@@ -115,7 +122,7 @@ extension Applier {
     ) throws(RowError) -> (latest: Stop?, served: Stop?) {
         var (found, hasBegun): ((latest: Stop?, served: Stop?), Bool) = ((nil, nil), false)
         let revision = nextRevision
-        try walkLine(of: name, in: table, &group) { stop, group throws(RowError) in
+        try walkLine(of: name, in: table, isRollback: isStart == nil, &group) { stop, group throws(RowError) in
             hasBegun = hasBegun || stop.isOld || isStart?(stop.version) ?? isPassed(stop.version)
             guard hasBegun, !isPassed(stop.version),
                 let record = try ModelReader.version(name, stop.version, at: revision, rows: group.overlay)?.record,
@@ -129,7 +136,7 @@ extension Applier {
 
     /// Goes along the line, deleted versions included.
     private func walkLine(
-        of name: String, in table: RefTable, _ group: inout ApplyGroup,
+        of name: String, in table: RefTable, isRollback: Bool, _ group: inout ApplyGroup,
         until isDone: (Stop, inout ApplyGroup) throws(RowError) -> Bool
     ) throws(RowError) {
         group.overlay.settle()
@@ -153,10 +160,13 @@ extension Applier {
             }
             place = page.more ? page.entries.last?.place : nil
         }
-        let last = targets.first ?? table.latest.inherited
-        if let last, try isDone(Stop(version: last), &group) { return }
-        try walkOldLine(of: name, migratedAt: since, behind: last, &group) { version, group throws(RowError) in
-            try isDone(Stop(version: version, isOld: true), &group)
+        let (old, last) = (try oldLine(of: name, migratedAt: since, &group), targets.first ?? table.latest.inherited)
+        for version in targets.isEmpty ? old.pushes(above: last) : [] {
+            if try isDone(Stop(version: version), &group) { return }
+        }
+        if let last, try isDone(Stop(version: last, isOld: true), &group) { return }
+        for version in old.versions(behind: last, onlyIfOnceLatest: isRollback) {
+            if try isDone(Stop(version: version, isOld: true), &group) { return }
         }
     }
 }

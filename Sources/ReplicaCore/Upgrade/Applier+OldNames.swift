@@ -46,35 +46,89 @@ extension Applier {
                 guard let tag = version.oldTag, tag == version.version || !words.contains(tag) else { return nil }
                 return RefTable.Ref(name: tag, version: version.version, isTag: true)
             })
-        table.dropped = all.filter { $0.record.state == .deleted }.sorted { $0.modRevision < $1.modRevision }
-            .compactMap { version in version.oldTag.map { .init(name: $0, version: version.version, isTag: true) } }
-            .suffix(Limits.tagsMax)
+        let trash = all.filter { $0.record.state == .deleted }.sorted { $0.modRevision < $1.modRevision }
+        let tags: [RefTable.Ref] = trash.compactMap { version in
+            version.oldTag.map { .init(name: $0, version: version.version, isTag: true) }
+        }
+        table.dropped =
+            tags.suffix(Limits.tagsMax) + (try aliases(droppedWith: trash, &group)).suffix(Limits.aliasesMax)
         return table
     }
 
-    /// Goes through the visible versions from before the migration, in the order in which `latest` went back to them.
+    /// The aliases that were deleted with these versions, and that nobody has used since.
     ///
-    /// - Parameters:
-    ///   - last: the place to go on behind, if it is one of them.
-    ///   - isDone: ends the walk.
-    func walkOldLine(
-        of name: String, migratedAt since: UInt64, behind last: String?, _ group: inout ApplyGroup,
-        until isDone: (String, inout ApplyGroup) throws(RowError) -> Bool
-    ) throws(RowError) {
+    /// - Parameter trash: the one that was deleted first comes first.
+    private func aliases(droppedWith trash: [StoredVersion], _ group: inout ApplyGroup) throws(RowError) -> [RefTable
+        .Ref]
+    {
+        guard let first = trash.first else { return [] }
+        let deletions = Dictionary(trash.map { ($0.version, $0.modRevision) }) { $1 }
+        var (dropped, place) = ([RefTable.Ref](), ModelLog.Place?.some(.init(revision: first.modRevision)))
+        while let after = place {
+            let page = try ModelLog.entries(
+                of: first.name, after: after, .ascending, limit: 1_024, at: readPoint, rows: group.overlay)
+            for entry in page.entries {
+                guard let alias = entry.alias else { continue }
+                dropped.removeAll { $0.name == alias }
+                if entry.kind == .aliasDeleted, let version = entry.previous, deletions[version] == entry.revision {
+                    dropped.append(RefTable.Ref(name: alias, version: version))
+                }
+            }
+            place = page.more ? page.entries.last?.place : nil
+        }
+        return dropped
+    }
+
+    /// The line of `latest` from before the migration, as of the revision that is being made.
+    func oldLine(of name: String, migratedAt since: UInt64, _ group: inout ApplyGroup) throws(RowError) -> OldLine {
         group.overlay.settle()
-        var point = readPoint
-        point.revision = nextRevision
-        let all = try ModelReader.versions(of: name, at: point, rows: group.overlay)
-        var old = all.filter { $0.publishedRevision < since }.map(\.resolvable)
-        if let from = all.first(where: { $0.version == last })?.resolvable {
-            old.removeAll { other in
-                guard other.fetched == nil else { return other.word == from.word }
-                return from.fetched != nil || !ModelName.precedes(other.word, from.word)
+        let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system)
+        var (allowance, line) = (RowAllowance(.max, at: readPoint), OldLine())
+        // The first revision of the row counts, also for a version that has come back since.
+        for kv in try read(query, bytesMax: .max, &allowance, &group).kvs where kv.createRevision < since {
+            var version = try ModelReader.model(kv)
+            guard version.name == name else { continue }
+            version.publishedRevision = kv.createRevision
+            line.all.append(version.resolvable)
+        }
+        return line
+    }
+}
+
+/// The versions of a model from before its migration, in the order in which release 0.3.0 made them `latest`.
+struct OldLine {
+    fileprivate var all: [Resolver.Version] = []
+
+    private var pushes: [Resolver.Version] { all.filter { $0.fetched == nil && $0.ref == nil } }
+
+    /// The pushes that outrank a version, the highest first. They were deleted while that one was `latest`.
+    func pushes(above word: String?) -> [String] {
+        let isPush = pushes.contains { $0.word == word }
+        return pushes.map(\.word).filter { !isPush || ModelName.precedes(word ?? "", $0) }.sorted {
+            ModelName.precedes($1, $0)
+        }
+    }
+
+    /// The visible versions to which `latest` goes back from this one, the highest first.
+    ///
+    /// - Parameter onlyIfOnceLatest: leaves out a push that came after a higher one.
+    func versions(behind word: String?, onlyIfOnceLatest: Bool) -> some Sequence<String> {
+        var (rest, skipped, highest) = (all, Set<String>(), String?.none)
+        for push in pushes.sorted(by: { $0.order < $1.order }) where onlyIfOnceLatest {
+            if highest.map({ ModelName.precedes(push.word, $0) }) == true {
+                skipped.insert(push.word)
+            } else {
+                highest = push.word
             }
         }
-        while let next = Resolver.latest(among: old, precedes: ModelName.precedes), try !isDone(old[next].word, &group)
-        {
-            old.remove(at: next)
+        let from = all.first { $0.word == word }
+        rest.removeAll { other in
+            guard let from else { return skipped.contains(other.word) }
+            guard other.fetched == nil else { return other.word == from.word }
+            return from.fetched != nil || !ModelName.precedes(other.word, from.word) || skipped.contains(other.word)
+        }
+        return sequence(state: rest) { rest in
+            Resolver.latest(among: rest, precedes: ModelName.precedes).map { rest.remove(at: $0).word }
         }
     }
 }

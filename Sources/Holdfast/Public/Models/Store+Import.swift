@@ -51,14 +51,20 @@ extension Store {
         return try await importVersion(incoming, as: target)
     }
 
+    /// Makes `latest` or an alias, which must not exist. Followers skip it if a Hub commit has made the version.
+    package func createAfterImport(_ ref: String, of name: String, at version: String) async throws(HoldfastError) {
+        var change = AliasChange(name: name, alias: ref, .set(version), if: .absent)
+        change.followsImport = true
+        _ = try await router.command(.alias(change), deadline: deadline)
+    }
+
     /// Lets `latest` name a version if its model has no `latest`. Returns whether it did.
     package func adoptLatest(_ version: ModelVersion) async throws(HoldfastError) -> Bool {
         let deadline = deadline
         var pause = RetryPause()
         while true {
             do throws(HoldfastError) {
-                try await setAlias(
-                    RefTable.latest, of: version.name, to: version.version, if: .absent, allowIncomplete: true)
+                try await createAfterImport(RefTable.latest, of: version.name, at: version.version)
                 return true
             } catch {
                 if error.code == .preconditionFailed, error.details[Self.policyDetail] == nil { return false }

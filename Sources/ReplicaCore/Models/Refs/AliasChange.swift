@@ -27,6 +27,9 @@ package struct AliasChange: Sendable, Hashable {
     package var condition: Condition
     /// Lets `set` and `rollBack` take an incomplete version. It needs `FeatureVersion.sixth`.
     package var allowsIncomplete = false
+    /// Makes `set` the second step of an import. It then takes an incomplete version, and followers skip the move if a
+    /// Hub commit has made that version: the import may have only the first commits of an upload.
+    package var followsImport = false
 
     package init(name: String, alias: String, _ step: Step, if condition: Condition = .always) {
         self.name = name
@@ -51,7 +54,7 @@ package struct AliasChange: Sendable, Hashable {
 
     /// Whether it needs `ReplicatedState.hasRefs`.
     package var needsRefs: Bool {
-        makesTag || prepares || alias == RefTable.latest || ModelName.wholeNumber(alias) != nil
+        makesTag || prepares || followsImport || alias == RefTable.latest || ModelName.wholeNumber(alias) != nil
     }
 
     /// Whoever may push can move `latest`, or give files a name, by a push too.
@@ -86,7 +89,7 @@ extension AliasChange: Coded {
         writer.text(alias)
         switch step {
         case .set(let version):
-            writer.byte(allowsIncomplete ? 4 : 1)
+            writer.byte(followsImport ? 9 : allowsIncomplete ? 4 : 1)
             writer.text(version)
         case .rollBack: writer.byte(allowsIncomplete ? 5 : 2)
         case .delete: writer.byte(3)
@@ -118,6 +121,7 @@ extension AliasChange: Coded {
         case 6: change.step = .tag(try reader.text())
         case 7: change.step = .prepare(try reader.text())
         case 8: (change.step, change.allowsIncomplete) = (.prepare(try reader.text()), true)
+        case 9: (change.step, change.followsImport) = (.set(try reader.text()), true)
         case let tag: throw .unknownTag(what: codedName, tag)
         }
         switch try reader.byte() {

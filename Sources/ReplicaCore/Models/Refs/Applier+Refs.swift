@@ -39,6 +39,7 @@ extension Applier {
                 (entry.version, new) = (
                     version, old ?? .init(name: asked.alias, version: version, isTag: asked.makesTag)
                 )
+                if old == nil { new?.isByHub = try isHubMove(asked, to: version, &group) }
                 if asked.step == .rollBack {
                     new = RefTable.Ref(name: asked.alias, version: version, earlier: old?.earlier.dropLast() ?? [])
                 } else if old != nil {
@@ -55,7 +56,9 @@ extension Applier {
         if let rollout { try supersede(rollout, in: &table, &group) }
         try write(table, of: asked.name, &group)
         if moves {
-            try log(entry.kind, asked.name, version: entry.version, alias: asked.alias, previous: old?.version, &group)
+            try log(
+                entry.kind, asked.name, version: entry.version, alias: asked.alias, previous: old?.version,
+                by: new?.isByHub == true ? .hubCommit : .command, &group)
         } else if let prepared {
             try wakeFollowers(of: asked.name, serving: old?.served ?? prepared, &group)
         }
@@ -113,12 +116,18 @@ extension Applier {
         if let refusal = try breach(of: model, as: asked.alias, &group) { return .failure(refusal) }
         guard featureVersion >= FeatureVersion.sixth else { return .success(model.version) }
         guard model.origin.kind != .cache else { return .failure(.noVersion(asked.name, word)) }
-        if !asked.allowsIncomplete, !asked.makesTag,
+        if !asked.allowsIncomplete, !asked.followsImport, !asked.makesTag,
             let finding = model.record.notes.labels[VersionNotes.incompleteLabel]
         {
             return .failure(.isIncomplete(model.name, model.version, finding))
         }
         return .success(model.version)
+    }
+
+    /// Whether followers must skip this change. Keeps (5).
+    func isHubMove(_ asked: AliasChange, to version: String, _ group: inout ApplyGroup) throws(RowError) -> Bool {
+        guard asked.followsImport else { return false }
+        return try model(asked.name, version, &group)?.origin.parent != nil
     }
 
     /// Refuses a change whose condition is false for a ref that names this version.

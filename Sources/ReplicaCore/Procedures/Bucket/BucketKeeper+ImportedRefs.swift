@@ -53,7 +53,7 @@ extension BucketKeeper {
                 continue
             }
             var change = AliasChange(name: name, alias: RefTable.latest, .set(latest.version), if: .absent)
-            change.allowsIncomplete = true
+            change.followsImport = true
             if try await create(change, &outcome) { outcome.newLatest.append(latest.fullName) }
         }
     }
