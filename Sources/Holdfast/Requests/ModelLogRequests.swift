@@ -48,7 +48,12 @@ enum ModelLogRequests {
             for entry in entries where !entry.isWakeUp {
                 let change = try ModelChange.read(of: asked.name, in: entry.revision, rows: view.rows)
                 var event = ModelEvent(entry, of: asked.name, by: change)
-                if let version = entry.version { event.model = try view.model(asked.name, version) }
+                // A tag may have taken the name of a deleted version, so this looks up no ref.
+                if let word = entry.version,
+                    let version = try ModelReader.version(asked.name, word, at: view.point.revision, rows: view.rows)
+                {
+                    event.model = try view.withAliases([version], at: view.point.revision).first
+                }
                 if event.model?.isPartial != true { page.events.append(event) }
             }
         }

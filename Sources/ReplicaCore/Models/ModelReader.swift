@@ -278,7 +278,7 @@ package enum ModelReader {
     }
 
     /// One version as of a revision that can be read.
-    static func version<Rows: RowReader & ~Copyable>(
+    package static func version<Rows: RowReader & ~Copyable>(
         _ name: String,
         _ version: String,
         at revision: UInt64,
