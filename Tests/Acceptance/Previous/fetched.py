@@ -13,9 +13,9 @@ from .rolling import await_features, previous
 def read(door, name, revision="main"): return door.get(f"/{name}/resolve/{revision}/f").body
 
 
-def write_in_every_way(site, hub, org):
+def write_in_every_way(world, site, hub, org):
     """Gateways are upgraded last. Both releases must apply each of these in the same way."""
-    door = Gateway(site, "--upstream", hub.url, "--upstream-allow", f"{org}/*").acting(site.token)
+    door = Gateway(site, "--upstream", hub.url, is_open=False).acting(site.token)
     commit(door, f"{org}/old", inline("f", b"1"))
     door.request("POST", f"/api/models/{org}/old/tag/main", {"tag": "v1"})
     door.request("POST", f"/api/models/{org}/old/branch/dev", {})
@@ -24,10 +24,13 @@ def write_in_every_way(site, hub, org):
     for name in ("kept", "gone"):
         hub.commit(f"{org}/{name}", {"f": name.encode(), "g": b"not fetched"})
         same(read(door, f"{org}/{name}"), name.encode(), "the fetched file is")
+    site("model", "delete", f"{org}/gone", "--all")
+    # A new gateway keeps our names at home, also while the older release leads.
+    old, site.world = site.world, world
     door = Gateway(site, "--upstream", hub.url, is_open=False).acting(site.token)
+    site.world = old
     hub.commit(f"{org}/next", {"f": b"a stranger's"})
     door.get(f"/{org}/next/resolve/main/f", status=404)
-    site("model", "delete", f"{org}/gone", "--all")
 
 
 def test_names_that_the_older_release_has_made_stay_readable(world):
@@ -48,7 +51,7 @@ def test_names_that_the_older_release_has_made_stay_readable(world):
             restart(site, node, world)
         for leader in (last, first):
             site("cluster", "transfer-leader", leader.number)
-            write_in_every_way(site, hub, f"led-by-{leader.number}")
+            write_in_every_way(world, site, hub, f"led-by-{leader.number}")
         site("cluster", "transfer-leader", last.number)
         same(site.pull(f"led-by-{first.number}/new@dev"), {"f": b"dev"}, "at the older member, the branch has")
         restart(site, last, world)

@@ -42,7 +42,7 @@ def test_names_keep_their_bytes_and_then_latest_is_the_last_push(world):
                    lambda: all(site.status()["featureVersion"] == 5 for site in (primary, standby)))
         primary.publish("org/m@f3a9c1e", content={"f": b"highest"})
         primary.publish("org/m@a7b20d4", content={"f": b"last"})
-        gateway = Gateway(primary, "--upstream", hub.url).acting(primary.token)
+        gateway = Gateway(primary, "--upstream", hub.url, is_open=False).acting(primary.token)
         gateway.request("POST", "/api/models/org/m/tag/a7b20d4", {"tag": "v1"})
         eventually("the file was fetched", lambda: gateway.get("/pub/x/resolve/main/f", status=None).status == 200)
         eventually("the commit was whole", lambda: any(each.startswith("pub/x@") for each in primary.versions()))
