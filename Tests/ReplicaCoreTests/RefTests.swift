@@ -188,6 +188,21 @@ private struct PlainModel {
         #expect([table.latest.version, table.latest.served, table["dev"]?.served] == ["c", "a", "a"])
     }
 
+    @Test(arguments: [FeatureVersion.fifth, FeatureVersion.sixth])
+    func `an undelete of all versions takes latest to where the last deletion found it`(pushedAt: UInt32) throws {
+        var site = try TestSite(1)
+        try site.run(.raiseFeatures(to: pushedAt))
+        for number in UInt64(1)...3 {
+            try site.place("v\(number)", content: number, pushedAt == FeatureVersion.sixth ? Placement() : nil)
+        }
+        try site.run(.raiseFeatures(to: FeatureVersion.sixth))
+        for versions in [["v3"], ["v1", "v2"]] { try site.run(.deletion(Deletion("m", versions, to: .deleted))) }
+        try site.run(.deletion(Deletion("m", ["v3", "v2", "v1"], to: .undeleted)))
+        #expect(try [site.meaning(of: "latest"), site.meaning(of: "v3")] == ["v2", "v3"])
+        try site.run(.deletion(Deletion("m", ["v3"], to: .undeleted)))
+        #expect(try site.meaning(of: "latest") == "v3")
+    }
+
     @Test func `a version that comes back keeps the chunks of both uploads until the standby has them`() throws {
         var pair = try SitePair()
         try pair.beginRefs()

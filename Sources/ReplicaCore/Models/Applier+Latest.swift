@@ -77,7 +77,7 @@ extension Applier {
         let found = try firstStops(of: name, in: table, &group) { _ in
             false
         } from: {
-            $0 == old.version
+            $0.isOld || $0.version == old.version
         }
         try settleLatest(at: found, in: &table, of: name, by: .deletion, &group)
     }
@@ -87,16 +87,36 @@ extension Applier {
         to returned: Set<String>, in table: inout RefTable, of name: String, _ group: inout ApplyGroup
     ) throws(RowError) {
         let old = table.latest
+        // Another of these versions may have been deleted earlier, because it was bad.
+        let last = returned.count > 1 ? try lastWithdrawn(of: name, &group) : nil
+        let left = last.flatMap { returned.contains($0) ? $0 : nil }
         let found = try firstStops(of: name, in: table, &group) { _ in
             false
-        } from: {
-            $0 == old.version || returned.contains($0)
+        } from: { stop in
+            if let left { return stop.version == left }
+            return stop.isOld || stop.version == old.version || returned.contains(stop.version)
         }
         // A version that an import has brought back lies on the line too, and must not come forward with these.
         guard [found.latest, found.served].contains(where: { $0.map { returned.contains($0.version) } == true }) else {
             return
         }
         try settleLatest(at: found, in: &table, of: name, by: .undelete, &group)
+    }
+
+    /// The version that `latest` has left in its last move, if a deletion has caused that move.
+    private func lastWithdrawn(of name: String, _ group: inout ApplyGroup) throws(RowError) -> String? {
+        group.overlay.settle()
+        var place = ModelLog.Place?.some(.init(revision: .max))
+        while let after = place {
+            let page = try ModelLog.entries(
+                of: name, after: after, .descending, limit: 64, at: readPoint, rows: group.overlay)
+            if let move = page.entries.first(where: { $0.alias == RefTable.latest }) {
+                let cause = try ModelChange.read(of: name, in: move.revision, rows: group.overlay)?.cause
+                return cause == .deletion ? move.previous : nil
+            }
+            place = page.more ? page.entries.last?.place : nil
+        }
+        return nil
     }
 
     private mutating func settleLatest(
@@ -118,12 +138,12 @@ extension Applier {
     ///   - isStart: the version at which the search begins.
     private func firstStops(
         of name: String, in table: RefTable, _ group: inout ApplyGroup, passing isPassed: (String) -> Bool,
-        from isStart: ((String) -> Bool)? = nil
+        from isStart: ((Stop) -> Bool)? = nil
     ) throws(RowError) -> (latest: Stop?, served: Stop?) {
         var (found, hasBegun): ((latest: Stop?, served: Stop?), Bool) = ((nil, nil), false)
         let revision = nextRevision
         try walkLine(of: name, in: table, isRollback: isStart == nil, &group) { stop, group throws(RowError) in
-            hasBegun = hasBegun || stop.isOld || isStart?(stop.version) ?? isPassed(stop.version)
+            hasBegun = hasBegun || (isStart?(stop) ?? (stop.isOld || isPassed(stop.version)))
             guard hasBegun, !isPassed(stop.version),
                 let record = try ModelReader.version(name, stop.version, at: revision, rows: group.overlay)?.record,
                 !record.isDeleted, !record.isRetired

@@ -58,9 +58,9 @@ extension Applier {
     /// The aliases that were deleted with these versions, and that nobody has used since.
     ///
     /// - Parameter trash: the one that was deleted first comes first.
-    private func aliases(droppedWith trash: [StoredVersion], _ group: inout ApplyGroup) throws(RowError) -> [RefTable
-        .Ref]
-    {
+    private func aliases(
+        droppedWith trash: [StoredVersion], _ group: inout ApplyGroup
+    ) throws(RowError) -> [RefTable.Ref] {
         guard let first = trash.first else { return [] }
         let deletions = Dictionary(trash.map { ($0.version, $0.modRevision) }) { $1 }
         var (dropped, place) = ([RefTable.Ref](), ModelLog.Place?.some(.init(revision: first.modRevision)))
