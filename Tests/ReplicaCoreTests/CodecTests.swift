@@ -159,6 +159,9 @@ import Testing
         #expect(form(based) == "0149" + idHex + "0501" + chunkHex + "016d013101" + chunkHex)
         let move = AliasChange(name: "m", alias: "p", .set("2"), if: .names("1"))
         #expect(form(Command.alias(move)) == "0114016d0170010132020131")
+        var adoption = move
+        adoption.followsImport = true
+        #expect(form(Command.alias(adoption)) == "0114016d0170090132020131")
         #expect(form(Command.uploadAbort(id)) == "010a" + idHex)
         #expect(form(Command.uploadExpire(before: 1)) == "010b01")
         let publication = Publication(

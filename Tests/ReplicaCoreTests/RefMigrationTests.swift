@@ -86,6 +86,32 @@ import Testing
         #expect(try ["lost", "kept"].map(pair.sites[0].meaning) == [nil, "base"])
     }
 
+    /// A site of feature version 5 that has pushed these versions.
+    private func oldSite(_ versions: String...) throws -> TestSite {
+        var site = try TestSite(1)
+        try site.run(.raiseFeatures(to: FeatureVersion.fifth))
+        for (number, version) in versions.enumerated() { try site.place(version, content: UInt64(number + 1), nil) }
+        return site
+    }
+
+    @Test func `a rollback returns only to a version that once was latest`() throws {
+        var site = try oldSite("v1.0", "v2.0", "v1.1", "v0.9")
+        try site.run(.raiseFeatures(to: FeatureVersion.sixth))
+        #expect(try site.changeRef("latest", .rollBack).refusal == nil)
+        #expect(try site.meaning(of: "latest") == "v1.0")
+        #expect(try site.changeRef("latest", .rollBack).refusal == .noEarlierVersion("m", "latest"))
+    }
+
+    @Test func `an undelete restores the refs of a version that was deleted before the rise`() throws {
+        var site = try oldSite("1", "2", "3")
+        for alias in ["prod", "moved"] { try site.changeRef(alias, .set("3")) }
+        try site.run(.deletion(Deletion("m", ["3"], to: .deleted, isForced: true)))
+        try site.changeRef("moved", .set("1"))
+        try site.run(.raiseFeatures(to: FeatureVersion.sixth))
+        #expect(try site.run(.deletion(Deletion("m", ["3"], to: .undeleted))).refusal == nil)
+        #expect(try ["latest", "prod", "moved"].map(site.meaning) == ["3", "3", "1"])
+    }
+
     @Test func `a site keeps the old rules until it has learned that the other one has risen`() throws {
         var pair = try oldPair(seed: 0, steps: 0)
         try pair.sites[0].run(.raiseFeatures(to: FeatureVersion.sixth))

@@ -68,7 +68,9 @@ private struct PlainModel {
         guard states[version] != .freed else { return false }
         states[version] = .published
         for (name, ref) in dropped where ref.version == version { (refs[name], dropped[name]) = (ref, nil) }
+        let before = (latest, served)
         settle(from: [latest, version])
+        if latest != version, served != version { (latest, served) = before }
         return true
     }
 
@@ -201,6 +203,31 @@ private struct PlainModel {
         #expect(try [site.meaning(of: "latest"), site.meaning(of: "v3")] == ["v2", "v3"])
         try site.run(.deletion(Deletion("m", ["v3"], to: .undeleted)))
         #expect(try site.meaning(of: "latest") == "v3")
+    }
+
+    @Test func `an undelete brings no other version forward`() throws {
+        var site = try site("a", "b", "c")
+        try site.run(.deletion(Deletion("m", ["a", "c"], to: .deleted)))
+        try site.place("c", content: 3, Placement(importing: VersionOrigin(), publishedAt: 5))
+        try site.run(.deletion(Deletion("m", ["a"], to: .undeleted)))
+        #expect(try ["a", "c", "latest"].map(site.meaning) == ["a", "c", "b"])
+    }
+
+    @Test(arguments: [nil, ""] as [String?])
+    func `followers skip an imported Hub commit until somebody deploys it`(parent: String?) throws {
+        var site = try site()
+        try site.place("a", content: 1, Placement(importing: VersionOrigin(parent: parent), publishedAt: 5))
+        for ref in ["latest", "dev"] {
+            var change = AliasChange(name: "m", alias: ref, .set("a"), if: .absent)
+            change.followsImport = true
+            #expect(try site.run(.alias(change)).refusal == nil)
+            #expect(try site.meaning(of: ref) == "a")
+        }
+        let (adopted, served) = (try site.refTable, parent == nil ? "a" : nil)
+        #expect(adopted.latest.served == served && adopted["dev"]?.served == served)
+        for ref in ["latest", "dev"] { try site.changeRef(ref, .set("a")) }
+        let deployed = try site.refTable
+        #expect(deployed.latest.served == "a" && deployed["dev"]?.served == "a")
     }
 
     @Test func `a version that comes back keeps the chunks of both uploads until the standby has them`() throws {

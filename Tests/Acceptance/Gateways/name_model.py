@@ -31,6 +31,7 @@ class Model:
         self.versions: dict[str, Files] = {}
         self.trash: set[str] = set()
         self.freed: set[str] = set()
+        self.by_hub: set[str] = set()
         # The aliases and tags, and those that went with their versions.
         self.refs: dict[str, Ref] = {}
         self.dropped: dict[str, Ref] = {}
@@ -95,9 +96,9 @@ class Model:
     def commit(self, branch: str, version: str, changes: Files) -> None:
         """A Hub commit moves its branch, and deploys nothing."""
         self.add(version, self.hub_names()[branch] | changes)
+        self.by_hub.add(version)
         if branch == "main":
-            self.latest = version
-            self.line.append(Move(version, is_by_hub=True))
+            self.move_by_hub(version)
         else:
             self.refs[branch].version = version
 
@@ -114,8 +115,10 @@ class Model:
         self.add(version, self.versions[version])
         for word in [word for word, ref in self.dropped.items() if ref.version == version]:
             self.refs[word] = self.dropped.pop(word)
-        if self.place(version) >= 0:
-            self.settle(max(self.place(version), self.place(self.latest)))
+        before = self.latest, self.served
+        self.settle(max(self.place(version), self.place(self.latest)))
+        if version not in (self.latest, self.served):
+            self.latest, self.served = before
 
     # --- refs
 
@@ -132,9 +135,17 @@ class Model:
         if ref.deployed[-1] != version:
             ref.deployed.append(version)
 
+    def move_by_hub(self, version: str) -> None:
+        self.latest = version
+        self.line.append(Move(version, is_by_hub=True))
+
     def adopt(self, version: str) -> None:
-        """A model without `latest` gets the version that was brought in."""
-        if not self.latest:
+        """A model without `latest` gets the version that was brought in. That deploys no Hub commit."""
+        if self.latest:
+            return
+        if version in self.by_hub:
+            self.move_by_hub(version)
+        else:
             self.move("latest", version)
 
     def roll_back(self, word: str) -> bool:

@@ -352,6 +352,7 @@ class Run(Deployment):
             # A version whose name the new primary has given to other files stays out.
             for version in [each for each in after.visible if each not in model.versions]:
                 model.add(version, after.versions[version])
+                model.by_hub |= after.by_hub & {version}
             latest = after.latest
             if latest not in (None, before.latest) and model.versions[latest] == after.versions[latest]:
                 model.adopt(latest)
