@@ -41,6 +41,12 @@ extension ClusterTests {
             #expect(deletion?.versions == ["9", "2"] && deletion?.bytes == 0)
             #expect(try await node.store.models().map(\.version) == ["1", "3", "4", "5"])
             #expect(try await node.store.status().nodes[0].usedBytes ?? 0 > pushed[0].bytes)
+
+            // Version 5 was bad, so a rollback of the next push returns to 4.
+            try await node.store.rollBack("latest", of: "m")
+            let next = try await node.store.push(source, as: "m", options: PushOptions(version: "6")).model
+            #expect(try await node.store.deleteVersions(before: next, keeping: 2)?.versions == ["3"])
+            #expect(try await node.store.deleteVersions(before: next, keeping: 1)?.versions == ["4", "5"])
             await node.stop()
         }
     }

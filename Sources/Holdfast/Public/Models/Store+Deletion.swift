@@ -93,8 +93,9 @@ extension Store {
     /// imports of an upstream neither count nor go.
     ///
     /// Versions that a ref names stay as well, and so do those that the next rollback of an alias returns to, those that
-    /// followers serve, and for up to six hours those that they are fetching. If a node has just failed or started, the
-    /// call waits up to 15 seconds for the followers' reports.
+    /// followers serve, and for up to six hours those that they are fetching. Unless `count` is 1, that includes the
+    /// next rollback of `latest`. If a node has just failed or started, the call waits up to 15 seconds for the
+    /// followers' reports.
     ///
     /// - Parameter now: frees the bytes of these versions at once, and pulls of them may fail.
     ///   Versions that were deleted before keep their day. So do all while the other site cannot say what it serves.
@@ -110,10 +111,31 @@ extension Store {
         try await requireWeights(in: newest, replacing: last)
         let used = try await VersionsInUse(of: newest.name, in: self)
         // That answer may take seconds, in which a rollback may have come to need one of them.
+        let wayBack = count > 1 ? try await versionBeforeLatest(of: newest.name) : nil
         let old = try await models(named: newest.name).pushes(before: newest, beyond: count).filter {
-            !used.spares($0, beside: newest)
+            $0.version != wayBack && !used.spares($0, beside: newest)
         }
         return old.isEmpty ? nil : try await delete(old, of: newest.name, now: now && !used.isPartial, force: false)
+    }
+
+    /// The version to which a rollback of `latest` returns: what it named before, unless that is gone or a Hub commit.
+    private func versionBeforeLatest(of name: String) async throws(HoldfastError) -> String? {
+        var question = ModelLogQuestion(name: name, after: ModelLog.Place(revision: .max), isNewestFirst: true)
+        var (latest, wanted) = (String?.none, String?.none)
+        while question.after != nil {
+            let page = try await router.call(ModelLogRequests.log, question, deadline: deadline)
+            for move in page.events where move.alias == RefTable.latest {
+                if latest == nil { (latest, wanted) = (move.version, move.version) }
+                guard move.kind == .aliasSet, move.cause != .undelete, move.version == wanted else { continue }
+                let isVisible = move.model.map { !$0.isDeleted && !$0.retired } == true
+                if wanted != latest, move.cause != .hubCommit, isVisible { return wanted }
+                guard let previous = move.previous else { return nil }
+                wanted = previous
+            }
+            question.after = page.next
+        }
+        // The log has no move to what `latest` named at the migration.
+        return wanted
     }
 
     /// A save that was killed leaves a configuration without weights. People also publish such a version on purpose,
