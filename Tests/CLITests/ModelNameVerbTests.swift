@@ -33,5 +33,12 @@ import Testing
             ])
         let watched = try await model("watch", "m@prod", "--from", "1", "--count", "3", "--json").documents
         #expect(watched.map { $0.text("version") } == ["1", "2", "1"])
+
+        #expect(try await model("alias", "set", "m", "v2", "2", "--tag").status == 0)
+        #expect(try await model("log", "m@v2").lines.map { String($0.dropFirst(22)) } == ["tag v2 set to 2, by owner"])
+        let deleted = try await model("delete", "m@2", "--force").lines.map { String($0) }
+        #expect(deleted.prefix(3) == ["Deleted m@2.", "Deleted the tag m@v2.", "m@latest names version 1 now."])
+        let undeleted = try await model("undelete", "m@2").lines.map { String($0) }
+        #expect(undeleted.sorted() == ["Undeleted m@2.", "m@latest names version 2 now.", "m@v2 names version 2 now."])
     }
 }

@@ -140,7 +140,7 @@ struct ModelRollback: AsyncParsableCommand {
             time, name the bad version with --if. Then the alias goes back only once.
 
             During a rollout, it undoes that rollout, and the alias stays where it is. To undo the last push, \
-            roll latest back.
+            roll latest back. A rollback skips Hub commits that nobody has deployed with 'alias set'.
 
             Example:
               holdfast model rollback all-minilm prod
@@ -195,7 +195,7 @@ extension GlobalOptions {
         if json { return StandardOutput.json(ModelEventDocument(event)) }
         let alias = "\(event.name)@\(event.alias ?? "")"
         let before = event.previous.map { " It named version \($0) before." } ?? ""
-        guard let version = event.version else { return StandardOutput.line("Deleted the alias \(alias).\(before)") }
+        guard let version = event.version else { return StandardOutput.line("Deleted the name \(alias).\(before)") }
         if event.kind == .aliasRolledBack, version == event.previous {
             return StandardOutput.line(
                 "Undid the rollout. \(alias) still names version \(version), and its followers return to that version.")

@@ -30,10 +30,13 @@ struct ModelDelete: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
-        let deletion = try await global.withStore {
-            try await $0.deleteModel(reference, all: all, now: now, force: force)
+        let (deletion, moves) = try await global.withStore { store in
+            let deletion = try await store.deleteModel(reference, all: all, now: now, force: force)
+            guard deletion.hasMovedLatest, !global.json else { return (deletion, [ModelEvent]()) }
+            return (deletion, await store.moves(by: .deletion, of: deletion.versions, in: deletion.name))
         }
-        if global.json { StandardOutput.json(DeletionDocument(deletion)) } else { deletion.print() }
+        if global.json { return StandardOutput.json(DeletionDocument(deletion)) }
+        deletion.print(latest: moves.first { $0.alias == "latest" })
     }
 }
 
@@ -69,9 +72,10 @@ struct ModelUndelete: AsyncParsableCommand {
     func run() async throws {
         let reference = try model.reference()
         var sources: [String: UndeleteSource] = [:]
-        let (versions, lost) = try await global.withStore { store in
+        let (versions, moves, lost) = try await global.withStore { store in
             let versions = try await store.undeleteModel(reference) { sources[$0] = $1 }
-            return (versions, await Self.unavailable(among: versions, of: reference.name, in: store))
+            let moves = global.json ? [] : await store.moves(by: .undelete, of: versions, in: reference.name)
+            return (versions, moves, await Self.unavailable(among: versions, of: reference.name, in: store))
         }
         if global.json {
             StandardOutput.json(
@@ -80,6 +84,7 @@ struct ModelUndelete: AsyncParsableCommand {
                     sources: sources.isEmpty ? nil : sources.mapValues(Self.word)))
         } else {
             StandardOutput.line("Undeleted \(words(for: versions, of: reference.name)).")
+            for move in moves { StandardOutput.line(move.sentence) }
             for version in versions {
                 guard let source = sources[version] else { continue }
                 StandardOutput.line("The bytes of \(reference.name)@\(version) came from \(source).")
@@ -167,16 +172,50 @@ struct DeletionDocument: Encodable {
     }
 }
 
+extension Store {
+    /// The moves of refs that the deletion or the undelete of these versions has just made, the newest first.
+    fileprivate func moves(by cause: ModelEvent.Cause, of versions: [String], in name: String) async -> [ModelEvent] {
+        do {
+            let events = try await withTimeout(milliseconds: 5_000).log(of: name, limit: versions.count + 256)
+            return events.prefix { $0.cause == cause }.filter {
+                $0.alias != nil && versions.contains((cause == .undelete ? $0.version : $0.previous) ?? "")
+            }
+        } catch {
+            StandardError.text("WARNING: Refs may have moved. See 'holdfast model log'. \(error)")
+            return []
+        }
+    }
+}
+
+extension ModelEvent {
+    /// What a ref names after this move.
+    fileprivate var sentence: String {
+        let ref = "\(name)@\(alias ?? "")"
+        return version.map { "\(ref) names version \($0) now." } ?? "\(ref) names no version now."
+    }
+}
+
 extension ModelDeletion {
     /// Says what is deleted, how many bytes go and when, and where copies remain.
-    func print() {
+    ///
+    /// - Parameter latest: the move of `latest` that the deletion has made.
+    func print(latest: ModelEvent? = nil) {
         if hasDroppedCache {
             StandardOutput.line("Freed the cached files of \(name). The next read fetches them again.")
         }
         guard !versions.isEmpty else { return }
         StandardOutput.line(
             "Deleted \(words(for: versions, of: name))\(freedAfterMilliseconds == nil ? " for good" : "").")
-        for alias in aliases { StandardOutput.line("Deleted the alias \(name)@\(alias).") }
+        for ref in aliases {
+            StandardOutput.line("Deleted the \(tags.contains(ref) ? "tag" : "alias") \(name)@\(ref).")
+        }
+        if let latest {
+            StandardOutput.line(latest.sentence)
+        } else if let servedAsLatest {
+            StandardOutput.line(
+                "Followers of latest served version \(servedAsLatest). They go back to the push before it, if there is one."
+            )
+        }
         let when =
             freedAfterMilliseconds.map { "after \(Units.time(milliseconds: $0)), or when a disk runs full" }
             ?? (hasSecondSite ? "as soon as the second site has the deletion" : "now")

@@ -92,7 +92,7 @@ struct ModelListVerb: AsyncParsableCommand {
         }
         var table = Table(
             [
-                ("MODEL", .left), ("VERSION", .left), ("ALIASES", .left), ("SIZE", .right), ("OWN", .right),
+                ("MODEL", .left), ("VERSION", .left), ("REFS", .left), ("SIZE", .right), ("OWN", .right),
                 ("FILES", .right),
                 ("REVISION", .right), (deleted ? "FREED AFTER" : "PUBLISHED", .right), ("LABELS", .left),
                 ("MESSAGE", .left),

@@ -103,7 +103,8 @@ extension ModelEvent {
 
     /// Prints one line, and the message of a new version under it.
     fileprivate func print() {
-        let (version, alias) = (version ?? "", alias.map { $0 == "latest" ? $0 : "alias \($0)" } ?? "")
+        let noun = model?.tags.contains(alias ?? "") == true ? "tag" : "alias"
+        let (version, alias) = (version ?? "", alias.map { $0 == "latest" ? $0 : "\(noun) \($0)" } ?? "")
         let sizes = model.map { ": \(Units.bytes($0.bytes)), \(Units.bytes($0.newBytes)) new" } ?? ""
         let what =
             switch kind {

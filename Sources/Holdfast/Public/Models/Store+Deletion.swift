@@ -21,6 +21,12 @@ public struct ModelDeletion: Sendable, Hashable {
     public var hasBucket = false
     /// Whether the files that gateways had cached of the model are freed too. No undelete brings them back.
     public var hasDroppedCache = false
+    /// Those of `aliases` that are tags.
+    package var tags: [String] = []
+    /// Whether `latest` has named one of the versions.
+    package var hasMovedLatest = false
+    /// The version that followers of `latest` have served in place of a Hub commit, if it is one of them.
+    package var servedAsLatest: String?
 }
 
 extension Store {
@@ -207,7 +213,9 @@ extension Store {
         return ModelDeletion(
             name: name, versions: versions, aliases: models.flatMap(\.protectors), bytes: cost.bytes.first,
             freedAfterMilliseconds: now ? nil : (changed + models).compactMap(\.freedAfterMilliseconds).min(),
-            hasSecondSite: cost.hasSecondSite, hasBucket: cost.hasBucket == true)
+            hasSecondSite: cost.hasSecondSite, hasBucket: cost.hasBucket == true, tags: models.flatMap(\.tags),
+            hasMovedLatest: models.contains(where: \.isLatest),
+            servedAsLatest: models.first { $0.servedAs?.contains(RefTable.latest) == true }?.version)
     }
 
     /// Returns one version of each step.
