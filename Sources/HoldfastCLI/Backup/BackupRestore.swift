@@ -173,8 +173,8 @@ struct BackupExtract: AsyncParsableCommand {
         commandName: "extract",
         abstract: "Restore a model or some keys from a backup into the cluster.",
         discussion: """
-            A version comes from the newest backup that has it, and keeps its name. No alias moves, and 'latest' only \
-            in a model that has none. To undo a deletion with its aliases, use 'holdfast model undelete'.
+            A version comes from the newest backup that has it, and keeps its name. No alias moves, and a model \
+            without 'latest' gets only the backup's. To undo a deletion with its aliases, use 'holdfast model undelete'.
 
             Keys come from the newest backup, or from a point in time. They replace the current values, and no key is \
             deleted.
@@ -263,7 +263,7 @@ struct BackupExtract: AsyncParsableCommand {
         var refs = result.becameLatest == true ? ["The model had no latest version, so \(target) is that now."] : []
         if let commands = result.commands {
             let place = GlobalOptions.placeWords(in: CommandLine.arguments).map(Shell.word)
-            refs.append("To let the names that it has in the backup mean it here too, type:")
+            refs.append("These refs do not name it here. To change that, type:")
             refs += commands.map { "  " + ([$0] + place).joined(separator: " ") }
         }
         if result.added == 0 {

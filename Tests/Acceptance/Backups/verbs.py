@@ -30,12 +30,14 @@ def test_extract_brings_one_model_back(world):
     site.delete("model@2")
     site.back_up()
     site("backup", "extract", "--model", "model@prod", "--as", "other", says="model alias set other prod 1")
+    site("model", "show", "other@latest", status=3)
     site("backup", "extract", "--model", "model", says="so model@2 is that now")
-    expect((site.pull("other"), site.pull("model")) == (one, two), "the extracted versions have other bytes")
+    expect((site.pull("other@1"), site.pull("model")) == (one, two), "the extracted versions have other bytes")
     site("backup", "extract", "--model", "model@2", "--if-absent")
     same(sorted(site.versions()), ["model@2", "other@1"], "the versions are")
-    world("backup", "extract", "--model", "model@1", "--local", "elsewhere", *place.options)
-    expect(world.pull("model", "--local", "elsewhere") == one, "another store got other bytes")
+    world("backup", "extract", "--model", "model@1", "--local", "elsewhere", *place.options,
+          says="model alias set model latest 1")
+    expect(world.pull("model@1", "--local", "elsewhere") == one, "another store got other bytes")
 
 
 @pytest.mark.parametrize("names", [("1", "2", "3", "4"), ("v1.0", "v1.1", "v1.2", "v1.3")])

@@ -48,7 +48,7 @@ def test_an_extract_takes_no_older_meaning_of_a_name(world):
     for name in ("m", "m@prod"):
         site("backup", "extract", "--model", name, "--as", "copy", status=3, says="last meant m@2")
     site("backup", "extract", "--model", "m@1", "--as", "copy")
-    same(site.pull("copy"), site.state.models["m@1"], "the copy has")
+    same(site.pull("copy@1"), site.state.models["m@1"], "the copy has")
 
 
 def test_a_restore_says_if_only_the_moment_has_chosen_between_a_cluster_and_its_copy(world):

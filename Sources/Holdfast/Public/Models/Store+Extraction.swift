@@ -33,7 +33,8 @@ public struct ExtractResult: Codable, Sendable {
     public var tags: [String]?
     /// True if the model had no `latest`, and has got this version as that. Nil otherwise.
     public var becameLatest: Bool?
-    /// The commands that would let `latest`, the aliases and the tags name it as in the backup. Nil if none is needed.
+    /// The commands that would let `latest`, the aliases and the tags name it as in the backup, or give a new model
+    /// this version as `latest`. Nil if none is needed.
     public var commands: [String]?
     /// How many keys or versions were added.
     public var added = 0
@@ -55,7 +56,7 @@ extension Store {
     /// the cluster has the version, this only brings back bytes that the cluster has lost.
     ///
     /// It moves no ref. But a model without `latest` gets this version as that, if it was `latest` in the backup, or
-    /// if it is a push and the model is new here.
+    /// if it is a push, the model is new here, and the backup has no other version of it.
     ///
     /// - Parameter backup: nil for the newest backup that has the version.
     /// - Throws: `alreadyExists` if the name means other content.
@@ -97,21 +98,25 @@ extension Store {
             }
             guard !options.isDryRun else { return result }
             let wasLatest = contents.version(ModelReference(name: saved.name))?.label == saved.label
-            try await settle(target, of: incoming, wasLatest: wasLatest, &result)
+            let hasRivals = contents.versions.contains {
+                $0.name == saved.name && $0.version != saved.version && !$0.deleted
+            }
+            try await settle(target, of: incoming, wasLatest: wasLatest, hasRivals: hasRivals, &result)
             return result
         }
     }
 
     /// Gives a model without `latest` the extracted version, and says what else differs from the backup.
     private func settle(
-        _ target: ModelReference, of incoming: IncomingVersion, wasLatest: Bool, _ result: inout ExtractResult
+        _ target: ModelReference, of incoming: IncomingVersion, wasLatest: Bool, hasRivals: Bool,
+        _ result: inout ExtractResult
     ) async throws(HoldfastError) {
         let all = try await versions(ModelFilter(name: target.name, includesFreed: true), .linearizable)
         guard let made = all.first(where: { $0.reference == target }) else { return }
         let isNewModel = all.count == 1 && made.origin.kind == .push
-        if wasLatest || isNewModel, try await adoptLatest(made) { result.becameLatest = true }
+        if wasLatest || isNewModel && !hasRivals, try await adoptLatest(made) { result.becameLatest = true }
         var aliases = result.aliases.filter { !made.aliases.contains($0) }
-        if wasLatest, !made.isLatest, result.becameLatest == nil { aliases.append(RefTable.latest) }
+        if wasLatest || isNewModel, !made.isLatest, result.becameLatest == nil { aliases.append(RefTable.latest) }
         let tags = (result.tags ?? []).filter { !made.tags.contains($0) && $0 != made.version }
         let commands =
             aliases.map { "holdfast model alias set \(made.name) \($0) \(made.version)" }
