@@ -48,6 +48,16 @@ import Testing
             ])
     }
 
+    @Test(arguments: [("1", "rollback m prod --if 2"), ("0", "alias set m prod 1 --if 2")])
+    func `a lost rollback stays a rollback if that leads to the same version`(before: String, command: String) throws {
+        let model = try model([.alias(.init(name: "m", alias: "prod", version: "1", isRollback: true))])
+        let last = ModelLogEntry(kind: .aliasSet, revision: 3, time: 0, version: "2", alias: "prod", previous: before)
+        let found = model.differences(
+            from: [version("1"), version("2", aliases: ["prod"])], log: [ModelEvent(last, of: "m")], parted: 4,
+            skipped: [])
+        #expect(found.flatMap(\.commands) == ["holdfast model " + command])
+    }
+
     @Test func `no command points a ref at other files or at a deleted version`() throws {
         let model = try model([.published(version("2", at: 5)), move("prod", "2"), move("canary", "1")])
         #expect(commands(model, [version("1", isDeleted: true), version("2", at: 6)], skipped: ["2"]).isEmpty)

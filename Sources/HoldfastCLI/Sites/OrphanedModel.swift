@@ -73,7 +73,7 @@ struct OrphanedModel {
     ///
     /// - Parameters:
     ///   - present: the primary's versions, also those that can be undeleted.
-    ///   - log: the primary's log of this model.
+    ///   - log: the primary's log of this model, the newest first.
     ///   - parted: the last revision that both sites have.
     ///   - skipped: the versions whose names do not have this site's files at the primary.
     func differences(from present: [ModelVersion], log: [ModelEvent], parted: Revision, skipped: Set<String>)
@@ -83,7 +83,8 @@ struct OrphanedModel {
         var found: [Difference] = []
         for move in refs {
             let target = move.version.flatMap { skipped.contains($0) ? nil : there[$0] }
-            if let difference = difference(of: move, to: target, in: present) { found.append(difference) }
+            let last = log.first { $0.alias == move.alias }
+            if let difference = difference(of: move, to: target, in: present, after: last) { found.append(difference) }
         }
         for own in versions where !skipped.contains(own.version) {
             guard let version = there[own.version], !version.retired || version.isDeleted else { continue }
@@ -120,9 +121,10 @@ struct OrphanedModel {
             commands: ["holdfast model \(verb) \(version.reference)"])
     }
 
-    private func difference(of move: SiteOrphan.AliasMove, to target: ModelVersion?, in present: [ModelVersion])
-        -> Difference?
-    {
+    /// - Parameter last: the last move of that ref at the primary.
+    private func difference(
+        of move: SiteOrphan.AliasMove, to target: ModelVersion?, in present: [ModelVersion], after last: ModelEvent?
+    ) -> Difference? {
         let ref = move.alias
         let now = present.first { ref == Self.latest ? $0.isLatest : ($0.aliases + $0.tags).contains(ref) }
         let here = "\(name)@\(ref) " + (move.version.map { "named \($0) here" } ?? "was deleted here")
@@ -138,7 +140,11 @@ struct OrphanedModel {
         }
         if let target {
             let flag = move.isTag ? " --tag" : target.incomplete == nil ? "" : " --allow-incomplete"
-            commands.append("holdfast model alias set \(name) \(ref) \(target.version) \(condition)\(flag)")
+            // After a move, the next rollback would return to the rejected version. No rollback goes to a Hub commit.
+            let isUndone = move.isRollback && last?.kind == .aliasSet && last?.previous == target.version
+            let rollsBack = isUndone && target.origin.parent == nil && now.map { deleted[$0.version] == nil } == true
+            let words = rollsBack ? "rollback \(name) \(ref)" : "alias set \(name) \(ref) \(target.version)"
+            commands.append("holdfast model \(words) \(condition)\(flag)")
         }
         let state = now.map { "names \($0.version)" } ?? "does not exist"
         return Difference(word: ref, sentence: "\(here), and \(state) at the primary.", commands: commands)

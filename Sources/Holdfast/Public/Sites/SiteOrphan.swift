@@ -32,6 +32,8 @@ public struct SiteOrphan: Sendable, Equatable {
         public var version: String?
         /// Whether it was a tag afterwards.
         public var isTag = false
+        /// Whether it went back to an earlier version.
+        package var isRollback = false
     }
 
     /// Which rewind undid it; rises.
@@ -64,7 +66,9 @@ public struct SiteOrphan: Sendable, Equatable {
             case .put(.system, let key, let value, _):
                 if let (name, entry) = try ModelLog.entry(key: key, value: value), let alias = entry.alias {
                     let isTag = try orphan.hasTag(alias, of: name)
-                    changes.append(.alias(AliasMove(name: name, alias: alias, version: entry.version, isTag: isTag)))
+                    var move = AliasMove(name: name, alias: alias, version: entry.version, isTag: isTag)
+                    move.isRollback = entry.kind == .aliasRolledBack
+                    changes.append(.alias(move))
                 }
                 switch try AccessTable.Change(key: key, value: value) {
                 case .token(_, let token?)?: changes.append(.token(TokenInfo(token, at: orphan.time)))
