@@ -175,6 +175,14 @@ import Testing
         #expect(try aliases(site) == ["prod 1"])
     }
 
+    @Test func `the log names the starter as the author of the move`() throws {
+        var site = try ready(features: FeatureVersion.sixth)
+        let start = command(.start(version: "2", Self.options))
+        try site.apply([Envelope(time: site.replica.time, command: start, sender: Sender(.owner))])
+        #expect(try advance(&site, to: .done).refusal == nil)
+        #expect(try ModelChange.read(of: "m", in: site.position.revision, rows: site.replica.rows)?.author == "owner")
+    }
+
     @Test func `a second start, a move of the next alias and a deletion are refused`() throws {
         var site = try started()
         let others: [Command] = [

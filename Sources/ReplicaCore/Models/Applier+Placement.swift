@@ -68,7 +68,7 @@ extension Applier {
         } else if let time = placement.time {
             record.time = time
         } else {
-            (origin.author, origin.movedLatest) = (author(group), placement.movesLatest)
+            (origin.author, origin.movedLatest) = (author(group.sender.who), placement.movesLatest)
         }
         record.origin = origin
     }

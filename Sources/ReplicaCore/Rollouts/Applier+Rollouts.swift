@@ -130,7 +130,8 @@ extension Applier {
         if now == .done {
             let earlier = Array(((table[last.alias]?.earlier ?? []) + [last.from]).suffix(Limits.rollbacksMax))
             table[last.alias] = RefTable.Ref(name: last.alias, version: last.to, earlier: earlier)
-            try log(.aliasSet, name, version: last.to, alias: last.alias, previous: last.from, &group)
+            try log(
+                .aliasSet, name, version: last.to, alias: last.alias, previous: last.from, for: last.starter, &group)
         }
         if !now.isActive {
             try dropNext(of: rollout, from: &table, &group)

@@ -231,17 +231,20 @@ extension Applier {
 
     /// Adds an entry to a model's history in the revision that is being made.
     ///
-    /// - Parameter cause: counts for the first entry of the revision. Nil records no author.
+    /// - Parameters:
+    ///   - cause: counts for the first entry of the revision. Nil records no author.
+    ///   - who: the author, if that is not the sender.
     mutating func log(
         _ kind: ModelLogEntry.Kind, _ name: String, version: String?, alias: String? = nil, previous: String? = nil,
-        by cause: ModelChange.Cause? = .command, _ group: inout ApplyGroup
+        by cause: ModelChange.Cause? = .command, for who: Sender.Who? = nil, _ group: inout ApplyGroup
     ) throws(RowError) {
         let entry = ModelLogEntry(
             kind: kind, revision: nextRevision, time: group.time, version: version, alias: alias, previous: previous)
         try put(ModelLog.key(name, entry.place), entry.encoded()[...], lease: 0, in: .system, &group)
         let key = ModelChange.key(name, nextRevision)
         if hasRefs, let cause, try !current(RowKey.versions(of: key, in: .system), group).isLive {
-            try put(key, ModelChange(cause: cause, author: author(group)).encoded()[...], lease: 0, in: .system, &group)
+            let change = ModelChange(cause: cause, author: author(who ?? group.sender.who))
+            try put(key, change.encoded()[...], lease: 0, in: .system, &group)
         }
         // The push or the deletion speaks for such a move.
         guard alias != RefTable.latest || cause == .command else { return }
@@ -249,9 +252,10 @@ extension Applier {
         group.output.modelLog.append((name, entry))
     }
 
-    /// What a model's history calls the sender of the command at hand.
-    func author(_ group: borrowing ApplyGroup) -> String {
-        group.sender.token.flatMap { access[$0]?.name } ?? (group.sender.who == .owner ? "owner" : "cluster")
+    /// What a model's history calls somebody.
+    func author(_ who: Sender.Who) -> String {
+        if case .token(let id) = who, let name = access[id]?.name { return name }
+        return who == .owner ? "owner" : "cluster"
     }
 
     mutating func write(_ table: RefTable, of name: String, _ group: inout ApplyGroup) throws(RowError) {
