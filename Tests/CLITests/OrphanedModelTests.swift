@@ -58,6 +58,14 @@ import Testing
         #expect(found.flatMap(\.commands) == ["holdfast model " + command])
     }
 
+    @Test func `a command that deploys a Hub commit comes with a warning`() throws {
+        var commit = version("2")
+        commit.recordedOrigin = VersionOrigin(parent: "1")
+        let found = try model([move("dev", "2"), move("prod", "1")]).differences(
+            from: [version("1"), commit], log: [], parted: 4, skipped: [])
+        #expect(found.map { $0.sentence.contains("deploys") } == [true, false])
+    }
+
     @Test func `no command points a ref at other files or at a deleted version`() throws {
         let model = try model([.published(version("2", at: 5)), move("prod", "2"), move("canary", "1")])
         #expect(commands(model, [version("1", isDeleted: true), version("2", at: 6)], skipped: ["2"]).isEmpty)

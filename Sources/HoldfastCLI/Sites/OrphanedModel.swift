@@ -129,7 +129,7 @@ struct OrphanedModel {
         let now = present.first { ref == Self.latest ? $0.isLatest : ($0.aliases + $0.tags).contains(ref) }
         let here = "\(name)@\(ref) " + (move.version.map { "named \($0) here" } ?? "was deleted here")
         guard move.version == nil || target?.isDeleted == false else {
-            return Difference(word: ref, sentence: "\(here), but the primary lacks that version.")
+            return Difference(word: ref, sentence: "\(here), but the primary has no such version with these files.")
         }
         guard now?.version != move.version else { return nil }
         var (commands, condition) = ([String](), now.map { "--if \($0.version)" } ?? "--if-absent")
@@ -147,6 +147,8 @@ struct OrphanedModel {
             commands.append("holdfast model \(words) \(condition)\(flag)")
         }
         let state = now.map { "names \($0.version)" } ?? "does not exist"
-        return Difference(word: ref, sentence: "\(here), and \(state) at the primary.", commands: commands)
+        let deploys = !move.isTag && target?.origin.parent != nil
+        let warning = deploys ? " That was a Hub commit, and setting the ref also deploys it to followers." : ""
+        return Difference(word: ref, sentence: "\(here), and \(state) at the primary.\(warning)", commands: commands)
     }
 }
