@@ -189,8 +189,14 @@ struct HubDoor: Sendable {
             let isNew = made.contains(HubRevision.main)
             var known = try await catalog.history(of: name, as: caller)
             if known == nil, !catalog.isStale, pullThrough.upstream?.isPublic == true {
-                try await pullThrough.openIfPublic(name)
+                let isSure = try await pullThrough.openIfPublic(name)
                 known = try await catalog.history(of: name, as: caller)
+                guard isSure || known != nil else {
+                    throw Refusal(
+                        .serviceUnavailable,
+                        "The token may read \(name) only if it is public, and the upstream cannot say now. Try again later."
+                    )
+                }
             }
             guard let history = known else { throw Refusal.noModel(name) }
             if let found = try await snapshot(at: revision, in: history, fetches: !isNew, headBy: headBy, as: caller) {

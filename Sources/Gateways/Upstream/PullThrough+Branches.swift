@@ -63,20 +63,24 @@ extension PullThrough {
     /// For a caller that may not pull this name: finds out whether the model is public, which lets every token pull it.
     ///
     /// The caller learns no reason, because that would tell it which names are ours. The job logs a failure.
-    func openIfPublic(_ name: String) async throws {
-        guard let upstream, upstream.isPublic, Names.isModel(name) else { return }
+    ///
+    /// - Returns: false if the upstream is away, also for a name of ours.
+    func openIfPublic(_ name: String) async throws -> Bool {
+        guard let upstream, upstream.isPublic, Names.isModel(name) else { return true }
+        let anybody = upstream.withoutToken
+        let wasAway = anybody.isAway
         let job = try branches.openings.job(name.lowercased()) { outcome in
             Self.isAnswer(outcome) ? upstream.refreshInterval : .zero
         } work: { [self] in
             try await attempt(ModelReference(name: name)) {
                 guard let history = try await catalog.history(of: name, as: store), !history.wasPushed else { return }
-                let anybody = upstream.withoutToken
                 var seen = try await Sighting(of: history, at: HubRevision.main, in: anybody, catalog, store)
                 guard !seen.commit.isRestricted else { return }
                 try await seen.keep(for: history, from: anybody, catalog, store, onlyIfPublic: true)
             }.get()
         }
         _ = try? await job.value(until: .now() + TimeAmount(Limits.upstreamSilence))
+        return job.ended != nil && !wasAway && !anybody.isAway
     }
 
     /// The upstream's branches and tags; nil if it does not say them.

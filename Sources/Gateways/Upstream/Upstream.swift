@@ -122,6 +122,9 @@ public struct Upstream: Sendable, CustomStringConvertible {
     /// Why the last request has got no answer, or a status from 500 on; nil if it has got another one.
     var outage: String? { lastFailure.value }
 
+    /// Whether it is down, or has asked for a pause.
+    var isAway: Bool { outage != nil || .now < pause.value.until }
+
     /// Throws unless `allowedNames` has this name.
     func requireAllowed(_ name: String) throws(HoldfastError) {
         guard !allowedNames.isEmpty, !NamePatterns(allowedNames).matches(name, ignoringCase: true) else { return }

@@ -120,6 +120,10 @@ def test_two_teams_read_the_public_models_and_nothing_of_each_other(world: World
                        for name in (f"{other}/m", f"{other}/absent", "pub/absent", *closed)}
             same(len(answers), 1, f"for {path}, the number of answers in {answers} is")
     same([seen.path for seen in hub.seen if seen.name.startswith("team-")], [], "the upstream has seen")
+    hub.is_down = True
+    answers = {a.get(f"/api/models/{name}", status=503).body.replace(name.encode(), b"")
+               for name in ("pub/new", "team-b/m", "team-b/absent", *closed)}
+    same(len(answers), 1, f"in an outage, the number of answers in {answers} is")
     hub.stop()
     same(load(node_door(site).acting(b.token), "pub/read"), files, "at a node, the public model has")
 
