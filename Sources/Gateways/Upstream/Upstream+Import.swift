@@ -27,7 +27,7 @@ extension Upstream {
     ///
     /// - Parameters:
     ///   - revision: a branch, a tag or a commit.
-    ///   - allowIncomplete: as in `PushOptions`.
+    ///   - allowIncomplete: as in `PushOptions`. It also allows a selection of `main` that leaves out all weights.
     ///   - isWanted: says by its path whether a file belongs to the version.
     ///   - admit: may refuse the selection before any file is fetched.
     /// - Throws: `notFound`, `preconditionFailed` if somebody has pushed the name, `permissionDenied` for what is
@@ -46,6 +46,15 @@ extension Upstream {
             let (model, listing, source) = try await upstream.keepListing(of: name, at: revision, in: store)
             let wanted = try Self.files(of: name, in: listing, where: isWanted)
             try admit()
+            if revision == HubRevision.main, !allowIncomplete, !wanted.contains(where: { FileName($0.path).isOfWeights }),
+                listing.files.contains(where: { FileName($0.path).isOfWeights })
+            {
+                throw HoldfastError(
+                    .invalidArgument,
+                    "The selection has none of the weights of \(name), and followers and Hub clients would get only its "
+                        + "files. If you want that, add --allow-incomplete. To keep it apart, add --as NAME. To fill the "
+                        + "cache, run 'hf download' through a gateway.")
+            }
             let newBytes = try await upstream.keep(wanted, of: listing, named: source, in: model, progress: progress)
             try await model.advanceRefs(to: listing)
             let files = try await upstream.sources(of: wanted, in: listing.commit, named: source, cachedIn: model)

@@ -261,7 +261,7 @@ def test_a_push_is_seen_behind_many_fetched_files(world):
     hub, store = FakeHub(world), Local(world)
     hub.page_entries = 1000
     commit = hub.commit(NAME, {f"{number}.txt": b"%d" % number for number in range(260)} | {"left.bin": b"left"})
-    store("model", "import", f"hf://{NAME}", "--upstream", hub.url, "--include", "*.txt")
+    store("model", "import", f"hf://{NAME}", "--upstream", hub.url, "--include", "*.txt", "--allow-incomplete")
     door = Gateway(store, "--upstream", hub.url)
     hub.stop()
     same(door.get(address("259.txt")).body, b"259", "the last file is")
@@ -282,7 +282,8 @@ def test_an_import_fetches_ahead_of_time_through_a_proxy(world):
     imports(f"hf://{NAME}", status="failure", says="the proxy answers 407", HTTPS_PROXY=proxy.url)
     imports("hf://org/absent", status="failure", says="There is no model org/absent")
     imports("hf://org/../x", status="failure", says="names no model")
-    imports(f"hf://{NAME}", "--include", "*.json", says=": 13 B in 1 file")
+    imports(f"hf://{NAME}", "--include", "*.json", status="failure", says="none of the weights")
+    imports(f"hf://{NAME}", "--include", "*.json", "--allow-incomplete", says=": 13 B in 1 file")
     imports(f"hf://{NAME}", says=f"imported {NAME}@{commit}: ")
     imports(f"hf://{NAME}", says=f"nothing changed since {NAME}@{commit}")
     same(set(hub.downloads().values()), {1}, "each file was sent so often")
