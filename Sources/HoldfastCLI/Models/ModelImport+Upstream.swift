@@ -57,6 +57,7 @@ extension ModelImport {
                                 found.files, as: reference.name, options: options, progress: { progress.update($0) })
                         })
                 } else {
+                    if upstreamPublic == nil, !hub.isPublic { try await refusePublic(name, in: store) }
                     let fetched = try await Progress.showing("import \(name)", json: global.json) { progress in
                         try await hub.fetch(
                             name, at: revision, into: store, allowIncomplete: incomplete.isAllowed, where: wants,
@@ -70,6 +71,23 @@ extension ModelImport {
                 }
             }
         }
+    }
+
+    /// An import from a hub that is not public would take the model from all tokens without a role for it.
+    private func refusePublic(_ name: String, in store: Store) async throws(HoldfastError) {
+        do throws(HoldfastError) {
+            guard Names.isModel(name), let kept = try await store.home(of: name).fetched,
+                try await store.mirror(of: kept).record.isPublic
+            else { return }
+        } catch {
+            // Every token may pull a public model.
+            guard error.code == .permissionDenied else { throw error }
+            return
+        }
+        throw HoldfastError(
+            .invalidArgument,
+            "Every token may read \(name), and this upstream is not known to be public. If it is, add --upstream-public. "
+                + "To leave the model to the roles, add --no-upstream-public.")
     }
 
     private func report(_ fetched: Upstream.Fetched, at revision: String) {

@@ -106,6 +106,7 @@ def test_two_teams_read_the_public_models_and_nothing_of_each_other(world: World
     for name in closed:
         same(load(door.acting(site.token), name), small, f"for the administrator, {name} has")
     imports(site, hub, "pub/imported", "--upstream-public")
+    imports(site, hub, "pub/imported", status="failure", says="--no-upstream-public")
     imports(site, hub, "pub/unmarked")
     node_door(site).acting(a.token).get("/api/models/pub/unmarked", status=404)
 
