@@ -176,6 +176,9 @@ private func listing(_ commit: String) -> String { MirrorRecord.listingEntry(of:
         for change in [.drop(commit: whole), .dropFiles([file(1)]), .unpin(commit: whole)] as [MirrorChange] {
             #expect(try mirror.change("a/x", change, as: team) == .permissionDenied)
         }
+        try mirror.change("a/x", .drop(commit: whole))
+        #expect(try mirror.entries("a/x") == [] && mirror.record("a/x").pins == [whole: []])
+        try mirror.keep("a/x", file(1))
         try mirror.change("a/x", .unpin(commit: whole))
         #expect(try mirror.change("a/x", .drop(commit: whole), as: team) == nil)
         #expect(try mirror.entries("a/x") == [])

@@ -170,6 +170,7 @@ extension MirrorRecord {
         case .unpin(let commit): pins = pins.filter { commit != Self.whole && $0.key != commit }
         case .block(let commit):
             if !blocks.contains(commit) { blocks.append(commit) }
+            take(.unpin(commit: commit), at: now)
             forget(commit)
         case .unblock(let commit): blocks.removeAll { commit == Self.whole || $0 == commit }
         case .drop(let commit): forget(commit)
@@ -199,8 +200,7 @@ extension MirrorRecord {
 
     /// A ref that has named the commit goes back to the one that it serves.
     private mutating func forget(_ commit: String) {
-        guard commit != Self.whole else { return (refs, pins, card, sameAs) = ([], [:], [:], nil) }
-        pins[commit] = nil
+        guard commit != Self.whole else { return (refs, card, sameAs) = ([], [:], nil) }
         refs = refs.compactMap { ref in
             var ref = ref
             ref.served.removeAll { $0 == commit }

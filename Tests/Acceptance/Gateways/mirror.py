@@ -154,6 +154,21 @@ def test_a_quota_evicts_the_files_that_were_read_least_recently(world: World) ->
     reads("pub/b")
     same(hub.downloads()["weights.bin"], 4, "the number of fetches is")
 
+    def pinned() -> list[str]:
+        return [each["name"] for each in site.json("model", "list", "--partial")["models"] if each["isPinned"]]
+
+    site("model", "pin", "pub/b")
+    site("model", "evict", "pub/b")
+    same((cached(site)["pub/b"], pinned()), (0, ["pub/b"]), "after an eviction, the files and the pins are")
+    for name in ("pub/b", "pub/a", "pub/c"):
+        reads(name)
+    same(cached(site), {"pub/a": 0, "pub/b": 1, "pub/c": 1}, "with a pin, the cache has")
+    site("model", "unpin", "pub/b")
+    site("model", "pin", "pub/c")
+    same(pinned(), ["pub/c"], "the pins are")
+    site("model", "delete", "pub/c", "--all", says="Freed the cached files of pub/c")
+    same(cached(site), {"pub/a": 0, "pub/b": 1}, "after a deletion, the cache has")
+
 
 def test_what_cannot_change_loads_from_the_last_node(world: World) -> None:
     """A version at all three doors, and the commit of a mirrored model. Nobody has pulled the image before."""

@@ -70,15 +70,17 @@ extension Store {
 
     /// Frees what the cache has under exactly this name, or of one commit. The next read fetches it again.
     ///
+    /// - Parameter unpins: whether its pins go too.
     /// - Returns: whether the cache had anything of it.
     @discardableResult
-    package func dropCached(_ reference: ModelReference) async throws(HoldfastError) -> Bool {
+    package func dropCached(_ reference: ModelReference, unpins: Bool = false) async throws(HoldfastError) -> Bool {
         let (name, commit) = (reference.name, try await commit(reference.version, of: reference.name))
         let (kept, record) = (try await entries(of: name), try await mirror(of: name).record)
         let isWhole = commit == MirrorRecord.whole
-        guard isWhole ? !kept.isEmpty || record.sameAs != nil : kept.contains(where: { $0.fetchedCommit == commit })
-        else { return false }
-        try await changeMirror(of: name, [.drop(commit: commit)])
+        let hasAny = isWhole ? !kept.isEmpty || record.sameAs != nil : kept.contains { $0.fetchedCommit == commit }
+        let unpin: [MirrorChange] = unpins && !record.pins.isEmpty ? [.unpin(commit: commit)] : []
+        guard hasAny || !unpin.isEmpty else { return false }
+        try await changeMirror(of: name, [.drop(commit: commit)] + unpin)
         if !isWhole { try await dropUnlistedFiles(of: name) }
         return true
     }
@@ -120,7 +122,8 @@ extension Store {
         let digits = word.lowercased()
         if Hex.isDigits(digits, count: 40) { return digits }
         let record = try await mirror(of: name).record
-        let known = try await withListings(of: name, .linearizable).compactMap(\.fetchedCommit) + record.blocks
+        var known = try await withListings(of: name, .linearizable).compactMap(\.fetchedCommit) + record.blocks
+        known += record.pins.keys
         let found = Set(known.filter { digits.count >= 7 && $0.hasPrefix(digits) })
         if found.count == 1, let commit = found.first { return commit }
         let advice =

@@ -66,7 +66,7 @@ extension Store {
             if chosen.count > Limits.deletionVersionsMax { failure.message += " A part may be deleted already." }
             throw failure
         }
-        if all { deletion.hasDroppedCache = try await dropCached(reference) }
+        if all { deletion.hasDroppedCache = try await dropCached(reference, unpins: true) }
         guard !chosen.isEmpty || deletion.hasDroppedCache else {
             throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, reference.version))
         }
