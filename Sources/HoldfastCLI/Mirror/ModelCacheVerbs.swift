@@ -65,6 +65,13 @@ struct ModelBlock: AsyncParsableCommand {
             where version.isFetched && !version.isDeleted && [nil, version.fetchedCommit].contains(blocked.version) {
                 StandardError.line("Note: An import stays. Delete it with: holdfast model delete \(version.reference)")
             }
+            if blocked.version != nil {
+                StandardError.line(
+                    "Note: Later commits pass, even with the same files. To hold main at a good commit, put its 40 "
+                        + "digits for GOOD: holdfast model import hf://\(blocked.name)@GOOD && "
+                        + "holdfast model alias set \(blocked.name) latest GOOD"
+                )
+            }
             return blocked
         }
     }

@@ -25,6 +25,7 @@ def test_no_read_makes_a_version_and_an_import_pins_main(world: World) -> None:
     same((site.versions(), latest_folder(door, NAME), cached(site)), ({}, None, {NAME: 2}), "after a read, there are")
     door.get(f"/v2/{NAME}/manifests/latest", status=404)
     imports(site, hub, NAME, says=f"{NAME}@latest names this version now")
+    expect("An earlier release" not in site("status", "--wide", status=None).text, "the status doubts the import")
     same(dict(hub.downloads()), dict.fromkeys(files, 1), "the upstream has sent")
 
     second, dev = hub.commit(NAME, newer := model("second")), hub.commit(NAME, other := model("dev"), branch="dev")
@@ -59,11 +60,11 @@ def test_a_selection_is_a_version_with_a_name_and_an_id_of_its_own(world: World)
 def test_what_is_blocked_stays_out_and_its_branch_serves_the_commit_before(world: World) -> None:
     hub, site = FakeHub(world), world.site()
     door = gateway(site, hub)
-    hub.commit(NAME, good := model("good"))
+    first = hub.commit(NAME, good := model("good"))
     load(door, NAME)
     bad = hub.commit(NAME, files := model("bad"))
     load(door, NAME)
-    site("model", "block", f"{NAME}@{bad}")
+    site("model", "block", f"{NAME}@{bad}", says=f"model import hf://{NAME}@GOOD")
     hub.seen.clear()
     for each in (door, node_door(site)):
         same(load(each, NAME), good, f"at {each.url}, main has")
@@ -73,6 +74,9 @@ def test_what_is_blocked_stays_out_and_its_branch_serves_the_commit_before(world
     same(dict(hub.downloads()), {}, "the upstream has sent")
     site("model", "unblock", f"{NAME}@{bad}")
     same(load(door, NAME), files, "after the block, main has")
+    imports(site, hub, f"{NAME}@{first}")
+    site("model", "alias", "set", NAME, "latest", first)
+    same(load(door, NAME), good, "after the advice of the block, main has")
 
     hub.commit("org/unwanted", files)
     site("model", "block", "org/unwanted")
