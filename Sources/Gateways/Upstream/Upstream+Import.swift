@@ -46,13 +46,14 @@ extension Upstream {
             let (model, listing, source) = try await upstream.keepListing(of: name, at: revision, in: store)
             let wanted = try Self.files(of: name, in: listing, where: isWanted)
             try admit()
-            if revision == HubRevision.main, !allowIncomplete, !wanted.contains(where: { FileName($0.path).isOfWeights }),
+            if revision == HubRevision.main, !allowIncomplete,
+                !wanted.contains(where: { FileName($0.path).isOfWeights }),
                 listing.files.contains(where: { FileName($0.path).isOfWeights })
             {
                 throw HoldfastError(
                     .invalidArgument,
                     "The selection has none of the weights of \(name), and followers and Hub clients would get only its "
-                        + "files. If you want that, add --allow-incomplete. To keep it apart, add --as NAME. To fill the "
+                        + "files. If you want that, add --allow-incomplete. To keep it apart, add --as OTHER. To fill the "
                         + "cache, run 'hf download' through a gateway.")
             }
             let newBytes = try await upstream.keep(wanted, of: listing, named: source, in: model, progress: progress)

@@ -30,7 +30,7 @@ package struct AccessTable: Sendable, Equatable {
     package private(set) var first: TokenID?
     package private(set) var policies = PolicyTable()
     /// The mirrored models that every client token may pull.
-    private(set) var publicModels: Set<String> = []
+    package private(set) var publicModels: Set<String> = []
     /// The last revision that changed a token, a role, a quota or a policy; 0 for none.
     package private(set) var lastRevision: UInt64 = 0
 

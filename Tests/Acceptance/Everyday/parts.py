@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from harness.checks import expect, same
 from harness.commands import Command, new_token
+from harness.fake_hub import FakeHub
 from harness.folders import write_files
 from harness.links import Link
 from harness.pairs import await_standby, follow, switch_over
@@ -452,11 +453,18 @@ def test_keeping_few_versions_is_no_mass_deletion_and_spares_the_target_of_a_rol
 
 
 def test_a_server_that_follows_every_model_is_no_mass_download(world):
+    """Public models neither raise the alarm nor keep it from a thief."""
     site = world.site()
     names = [f"m{number}" for number in range(10)]
     for name in names:
         site.publish(f"{name}@1", files=1)
-    tokens = {name: new_token(site, name) for name in ("server", "thief")}
+    tokens = {name: new_token(site, name) for name in ("server", "team", "thief")}
+    hub, public = FakeHub(world), [f"pub/{name}" for name in names]
+    for name in public:
+        hub.commit(name, {"config.json": b"{}"})
+    site("model", "import", *(f"hf://{name}" for name in public), "--upstream", hub.url, "--upstream-public")
+    for name in public:
+        site("model", "pull", name, site.path("pulled"), HOLDFAST_TOKEN=tokens["team"])
     for name in names:
         site.begin("model", "follow", name, site.path("followed"), HOLDFAST_TOKEN=tokens["server"])
     eventually("all followers served their models", lambda: len(names) == sum(

@@ -25,8 +25,9 @@ final class AbuseWatch: Sendable {
         tally.withLock { $0.refused(token, now: Self.now) }
     }
 
+    /// Nobody can steal a public model. And the cache has only those that somebody has read, perhaps all with one token.
     func read(_ bytes: Int, of model: StoredVersion, by sender: Sender) {
-        guard let token = sender.token else { return }
+        guard let token = sender.token, !state.access.publicModels.contains(model.name) else { return }
         let share = Double(bytes) / Double(max(model.record.bytes, 1))
         tally.withLock { $0.read(share, of: model.name, by: token, now: Self.now) }
     }
@@ -77,7 +78,9 @@ final class AbuseWatch: Sendable {
                 var readable: [TokenID: Int] = [:]
                 for token in downloaders {
                     let rights = state.rights(of: Sender(.token(token)))
-                    readable[token] = models.names.count { rights.allows(.model(.pull, $0)) }
+                    readable[token] = models.names.subtracting(state.access.publicModels).count {
+                        rights.allows(.model(.pull, $0))
+                    }
                 }
                 for alarm in tally.withLock({ $0.look(now: Self.now, readableModels: readable) }) {
                     services.log(.warning, alarm.sign.sentence(alarm.token), [:])
