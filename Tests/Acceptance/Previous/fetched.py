@@ -24,7 +24,7 @@ def write_in_every_way(world, site, hub, org):
     for name in ("kept", "gone"):
         hub.commit(f"{org}/{name}", {"f": name.encode(), "g": b"not fetched"})
         same(read(door, f"{org}/{name}"), name.encode(), "the fetched file is")
-    site("model", "delete", f"{org}/gone", "--all")
+    site("model", "delete", f"{org}/gone")
     # A new gateway keeps our names at home, also while the older release leads.
     old, site.world = site.world, world
     door = Gateway(site, "--upstream", hub.url, is_open=False).acting(site.token)
