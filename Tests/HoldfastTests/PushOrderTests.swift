@@ -1,7 +1,7 @@
-import ReplicaCore
 import Testing
 
 @testable import Holdfast
+@testable import ReplicaCore
 
 @Suite struct PushOrderTests {
     /// The revisions rise in the order of the list.
@@ -22,6 +22,16 @@ import Testing
         let all = versions([("z", 20, push), ("9", 40, push), ("a", 35, push), ("x", 25, back), ("y", 10, back)])
         #expect(all.inOrderOfPushes.map(\.version) == ["y", "z", "x", "9", "a"])
         #expect(all.pushes(before: all[2], beyond: 2).map(\.version) == ["y", "z", "x"])
+    }
+
+    /// The sizes of the steps, the newest first.
+    @Test(arguments: [([1, 1], 1), ([2, 1], 2), ([1, 7, 32, 32, 1], 72), ([1, 32, 1], 33), ([1, 1, 7, 32], 1)])
+    func theLastDeletionHasAllItsStepsAndNoEarlierOne(steps: [Int], count: Int) {
+        let log = steps.enumerated().flatMap { place, size in
+            let entry = ModelLogEntry(kind: .deleted, revision: Revision(99 - place), time: 0, version: "v")
+            return Array(repeating: ModelEvent(entry, of: "m"), count: size)
+        }
+        #expect(log.lastDeletion.count == count)
     }
 
     @Test func keepCountsOnlyPushesAndSparesWhatRefsNeed() {

@@ -49,7 +49,7 @@ struct ModelUndelete: AsyncParsableCommand {
             It gets its name back, and the aliases, tags and 'latest' that nobody has moved since. Once its bytes are \
             freed, they come from the other site, the bucket or a backup.
 
-            A name without a version means all that are not freed yet, or else those that were deleted last.
+            A name without a version means all that are not freed yet, or else those of the last deletion.
 
             Example:
               holdfast model list --deleted

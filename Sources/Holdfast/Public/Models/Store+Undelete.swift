@@ -31,8 +31,7 @@ extension Store {
     /// to pull and to read that source: the verb `snapshot`, or for the bucket an administrator.
     ///
     /// - Parameters:
-    ///   - reference: without a version, all that are not freed yet. If there are none, those that were deleted last,
-    ///     without a push between them.
+    ///   - reference: without a version, all that are not freed yet. If there are none, those of the last deletion.
     ///   - found: hears of each version whose bytes were freed, and where they came from.
     /// - Returns: the versions. A version that is named and was not deleted counts too.
     /// - Throws: `notFound` if there is nothing to bring back, or no source has the bytes. The other versions are back then.
@@ -77,11 +76,10 @@ extension Store {
         throw failure
     }
 
-    /// The versions that the last run of deletions has taken, and that are still deleted.
+    /// The versions that the last deletion has taken, and that are still deleted.
     private func lastDeleted(of name: String) async throws(HoldfastError) -> [ModelVersion] {
-        let run = try await log(of: name).drop { $0.kind != .deleted }.prefix { $0.kind != .published }
         var seen: Set<String> = []
-        return run.filter { $0.kind == .deleted }.compactMap(\.model)
+        return try await log(of: name).lastDeletion.compactMap(\.model)
             .filter { $0.isDeleted && seen.insert($0.version).inserted }.sorted { $0.revision < $1.revision }
     }
 
@@ -172,4 +170,17 @@ private struct OtherSiteChunks: ChunkSource {
 
 extension ModelVersion {
     fileprivate var isFreed: Bool { isDeleted && freedAfterMilliseconds == nil }
+}
+
+extension [ModelEvent] {
+    /// Of a log that has the newest first, the versions' events in the last deletion. An earlier one may have erased a
+    /// version on purpose.
+    var lastDeletion: [ModelEvent] {
+        let run = drop { $0.kind != .deleted }.prefix { $0.kind != .published }.filter { $0.kind == .deleted }
+        let steps = Dictionary(grouping: run, by: \.revision).sorted { $0.key > $1.key }.map(\.value)
+        // A large deletion takes full steps, then one for the rest, and one for what `latest` names.
+        let full = steps.dropFirst(2).prefix { $0.count == Limits.deletionVersionsMax }
+        let large = steps.prefix(2 + full.count).flatMap { $0 }
+        return large.count > Limits.deletionVersionsMax ? large : steps.first ?? []
+    }
 }
