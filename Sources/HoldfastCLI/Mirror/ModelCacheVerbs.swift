@@ -65,7 +65,14 @@ struct ModelBlock: AsyncParsableCommand {
             where version.isFetched && !version.isDeleted && [nil, version.fetchedCommit].contains(blocked.version) {
                 StandardError.line("Note: An import stays. Delete it with: holdfast model delete \(version.reference)")
             }
-            if blocked.version != nil {
+            if try await store.home(of: blocked.name).wasPushed {
+                StandardError.line("Note: Pushed versions stay. See them with: holdfast model list \(blocked.name)")
+            }
+            if let commit = blocked.version {
+                for version in try await store.models()
+                where !version.isFetched && version.labels["hf-commit"] == commit {
+                    StandardError.line("Note: A copy stays. Delete it with: holdfast model delete \(version.reference)")
+                }
                 StandardError.line(
                     "Note: Later commits pass, even with the same files. To hold main at a good commit, put its 40 "
                         + "digits for GOOD: holdfast model import hf://\(blocked.name)@GOOD && "

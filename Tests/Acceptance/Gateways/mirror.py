@@ -78,6 +78,10 @@ def test_what_is_blocked_stays_out_and_its_branch_serves_the_commit_before(world
     site("model", "alias", "set", NAME, "latest", first)
     same(load(door, NAME), good, "after the advice of the block, main has")
 
+    imports(site, hub, NAME, "--as", "ours")
+    site("model", "block", f"{NAME}@{bad}", says="model delete ours@1")
+    site("model", "block", "ours", says="Pushed versions stay")
+
     hub.commit("org/unwanted", files)
     site("model", "block", "org/unwanted")
     hub.seen.clear()
