@@ -85,9 +85,11 @@ import Testing
         #expect(commands(model, [version("1", isDeleted: true), version("2")]) == ["undelete m@1", "retire m@2"])
     }
 
-    @Test func `latest of the older release is the last push that was not deleted`() throws {
+    @Test func `latest of the older release is the highest push that was not deleted`() throws {
         let model = try model([.deleted(name: "m", version: "c")], implied: ["b", "a", "c"])
-        #expect(model.refs.map(\.version) == ["a"])
+        #expect(model.refs.map(\.version) == ["b"])
+        // A fix to an old line has not moved it.
+        #expect(model.differences(from: [version("z"), version("b", at: 6)], log: [], parted: 4, skipped: []).isEmpty)
     }
 
     @Test func `a ref is decided only if the primary has moved it since the failover`() throws {

@@ -24,6 +24,8 @@ struct OrphanedModel {
     /// The last move of each alias and tag.
     private var moves: [String: SiteOrphan.AliasMove] = [:]
     private var movesOfLatest: [SiteOrphan.AliasMove] = []
+    /// Whether release 0.3.0 has taken the last push. That moved `latest` only if its version was the highest.
+    private var goesByRank = false
 
     /// - Parameter orphans: the oldest first.
     static func all(in orphans: some Sequence<SiteOrphan>) -> [String: OrphanedModel] {
@@ -37,6 +39,7 @@ struct OrphanedModel {
                         orphan.freedVersions.contains(ModelReference(name: name, version: word))
                 case .alias(let move) where move.alias == latest:
                     models[move.name, default: .init(name: move.name)].movesOfLatest.append(move)
+                    models[move.name]?.goesByRank = orphan.impliedMoves.contains { $0.alias == latest }
                 case .alias(let move): models[move.name, default: .init(name: move.name)].moves[move.alias] = move
                 case .put, .delete, .token, .role, .rule: break
                 }
@@ -61,7 +64,8 @@ struct OrphanedModel {
     var refs: [SiteOrphan.AliasMove] {
         // Release 0.3.0 did not record that a ref went with its version.
         let retired = Set(published.filter(\.retired).map(\.version))
-        let latest = movesOfLatest.last { $0.version.map { deleted[$0] == nil && !retired.contains($0) } == true }
+        let live = movesOfLatest.filter { $0.version.map { deleted[$0] == nil && !retired.contains($0) } == true }
+        let latest = goesByRank ? live.max { SiteOrphan.ranked($0.version ?? "", below: $1.version ?? "") } : live.last
         let others = moves.values.filter { $0.version.flatMap { deleted[$0] } == nil }
         return (others + [latest].compactMap { $0 }).sorted { $0.alias < $1.alias }
     }
@@ -81,7 +85,16 @@ struct OrphanedModel {
     {
         let there = Dictionary(present.map { ($0.version, $0) }) { $1 }
         var found: [Difference] = []
+        let shared = present.filter {
+            $0.revision <= parted && $0.origin.movedLatest && !$0.retired && deleted[$0.version] == nil
+                && !$0.isDeleted
+        }
         for move in refs {
+            if goesByRank, move.alias == Self.latest,
+                shared.contains(where: { SiteOrphan.ranked(move.version ?? "", below: $0.version) })
+            {
+                continue
+            }
             let target = move.version.flatMap { skipped.contains($0) ? nil : there[$0] }
             let last = log.first { $0.alias == move.alias }
             if let difference = difference(of: move, to: target, in: present, after: last) { found.append(difference) }

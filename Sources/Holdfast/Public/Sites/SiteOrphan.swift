@@ -105,3 +105,8 @@ public struct SiteOrphan: Sendable, Equatable {
         }
     }
 }
+
+extension SiteOrphan {
+    /// Whether release 0.3.0, which made the highest version `latest`, ranked the first name below the second.
+    package static func ranked(_ word: String, below other: String) -> Bool { ModelName.precedes(word, other) }
+}
