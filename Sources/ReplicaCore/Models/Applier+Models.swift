@@ -21,8 +21,11 @@ extension Applier {
         case .success(let chosen): version = chosen
         case .failure(let refusal): return .refused(refusal)
         }
-        let placement =
-            table.since == nil ? nil : wanted.placement ?? Placement(ofOld: wanted, as: version, firstAt: time)
+        var placement = wanted.placement
+        if table.since != nil, placement == nil {
+            let latest = try latest(of: wanted.name, in: table, &group)
+            placement = Placement(ofOld: wanted, as: version, firstAt: time, after: latest)
+        }
         let existing = try model(wanted.name, version, &group)
         var lacksList = false
         if featureVersion >= FeatureVersion.fifth, let existing, existing.record.state != .freed {

@@ -184,14 +184,16 @@ extension Placement {
     /// migration began.
     ///
     /// - Parameter time: set for a version that comes back from a bucket.
-    init(ofOld wanted: Publication, as version: String, firstAt time: UInt64?) {
+    init(ofOld wanted: Publication, as version: String, firstAt time: UInt64?, after latest: StoredVersion?) {
         let origin = VersionOrigin(
             name: wanted.name, version: version, labels: wanted.notes.labels, isRetired: wanted.marks.isRetired)
         if time != nil {
             self.init(importing: origin, publishedAt: time)
         } else {
             self.init(adding: origin)
-            if origin.movedLatest { ref = RefTable.latest }
+            // Such a client cannot ask to leave `latest` alone. It relies on the order of names for a fix to an old line.
+            let isLower = latest.map { $0.origin.kind == .push && ModelName.precedes(version, $0.version) } == true
+            if origin.movedLatest, !isLower || origin.parent != nil { ref = RefTable.latest }
         }
     }
 }

@@ -64,6 +64,9 @@ def test_names_keep_their_bytes_and_then_latest_is_the_last_push(world):
                 is_over.set()
             expect(reads.result(), "the gateway has served nothing during the upgrade")
 
+        primary.publish("org/m@b000000", content={"f": b"a fix by an old client"})
+        has_files(gateway, FILES)
+        primary.world = world
         primary.publish("org/m@c5d6e7f", content={"f": b"new"})
         follower.serves("c5d6e7f")
         await_standby(primary, standby)

@@ -247,7 +247,7 @@ extension Applier {
             try put(key, change.encoded()[...], lease: 0, in: .system, &group)
         }
         // The push or the deletion speaks for such a move.
-        guard alias != RefTable.latest || cause == .command else { return }
+        guard alias != RefTable.latest || cause == .command || group.effects.actions.isEmpty else { return }
         group.effects.actions.append(AuditAction(entry, of: name))
         group.output.modelLog.append((name, entry))
     }
