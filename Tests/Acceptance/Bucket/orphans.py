@@ -256,6 +256,6 @@ def test_a_replay_names_an_erasure_that_it_does_not_repeat(world):
     old, new, _ = parted(world)
     old.delete("base@1")
     fail_over(old, new)
-    old("site", "orphans", "replay", "--if-unchanged", says="holdfast model delete base@1 --now")
+    old("site", "orphans", "replay", "--if-unchanged", status=3, says="holdfast model delete base@1 --now")
     new("model", "delete", "base@1", "--now")
     same(old.json("site", "orphans", "replay", "--if-unchanged")["modelsNotFreed"], [], "the replay names")

@@ -187,6 +187,7 @@ def test_a_hub_upload_goes_on_and_nothing_deploys_it_before_it_is_whole(world):
     follower.process.terminate()
 
     upload(HALF, branch="prod")
+    site("model", "alias", "set", "t/m", "prod", 4, "--allow-incomplete")
     site("model", "follow", "t/m@prod", world.path("followed"), "--once", status=64, says="is incomplete")
     site("model", "follow", "t/m@prod", world.path("followed"), "--once", "--allow-incomplete")
     site("model", "alias", "set", "t/m", "odd", 2, "--allow-incomplete")

@@ -154,6 +154,7 @@ def test_an_alias_moves_when_all_are_prepared(world):
         same(aliases(site), {"prod": "1"}, "after another move the aliases are")
 
         report(connection, "a", servedRoot=roots["1"], preparedRoot=roots["2"])
+        report(connection, "b", servedRoot=roots["1"])
         command = waiting(2, "--expect", 2)
         report(connection, "b", servedRoot=roots["1"], preparedRoot=roots["2"])
         command.end(0, "prepared by 2 followers")
