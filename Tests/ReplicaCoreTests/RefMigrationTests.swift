@@ -120,8 +120,13 @@ import Testing
         for number in [UInt64(2), 1] { try pair.ship(try pair.sites[0].place("v\(number)", content: number, nil)) }
         #expect(try pair.sites.map { try $0.meaning(of: "latest") } == ["v2", "v2"])
         try pair.beginRefs()
-        try pair.ship(try pair.sites[0].place("v0", content: 3, nil))
+        try pair.ship(try pair.sites[0].place("v0", content: 3))
         #expect(try pair.sites.map { try $0.meaning(of: "latest") } == ["v0", "v0"])
+        // A client of release 0.3.0 sends no placement, and still goes by the order of names.
+        try pair.ship(try pair.sites[0].place("a0", content: 4, nil))
+        #expect(try pair.sites[0].meaning(of: "latest") == "v0")
+        try pair.ship(try pair.sites[0].place("v3", content: 5, nil))
+        #expect(try pair.sites[0].meaning(of: "latest") == "v3")
     }
 
     @Test func `a new standby waits for its primary, and the primary keeps its refs`() throws {

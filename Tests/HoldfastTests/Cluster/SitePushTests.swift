@@ -64,7 +64,8 @@ extension ClusterTests.SiteTests {
             #expect(done.withLock { $0 } < 30_000_000, "the push is still under way")
             let result = try await push.value
             #expect(try await there.siteStatus().role == .primary)
-            #expect(try await there.models() == [result.model])
+            #expect(try await there.models().map(\.upload) == [result.model.upload])
+            #expect(try await there.resolve(ModelReference(name: result.model.name)) == result.model)
             _ = try await there.pull(ModelReference(parsing: "m"), into: scratch("pulled"))
             try expectSameFiles(directory, scratch("pulled"))
         }
@@ -92,7 +93,8 @@ extension ClusterTests.SiteTests {
                 timeoutMilliseconds: 20_000)
             let result = try await store.push(directory, as: "m")
             #expect(try await there.siteStatus().role == .primary)
-            #expect(try await there.models() == [result.model])
+            #expect(try await there.models().map(\.upload) == [result.model.upload])
+            #expect(try await there.resolve(ModelReference(name: result.model.name)) == result.model)
             router.close()
             node.close()
         }
