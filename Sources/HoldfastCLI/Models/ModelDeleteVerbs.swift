@@ -213,7 +213,7 @@ extension ModelDeletion {
             StandardOutput.line(latest.sentence)
         } else if let servedAsLatest {
             StandardOutput.line(
-                "Followers of latest served version \(servedAsLatest). They go back to the push before it, if there is one."
+                "Followers of 'latest' were serving version \(servedAsLatest). They switch to the previous push, if there is one."
             )
         }
         let when =

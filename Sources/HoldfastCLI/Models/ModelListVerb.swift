@@ -40,7 +40,7 @@ struct ModelListVerb: AsyncParsableCommand {
     func validate() throws {
         if version != nil, model == nil { throw ValidationError("--version needs the name of a model.") }
         if partial, deleted || !label.isEmpty {
-            throw ValidationError("The cache has no labels and no deleted files. Leave out --label and --deleted.")
+            throw ValidationError("--partial lists the cache, so it cannot be used with --label or --deleted.")
         }
     }
 
