@@ -65,7 +65,7 @@ struct Catalog: Sendable {
     func versions(of name: String, as caller: Store) async throws -> [ModelVersion] {
         guard Names.isModel(name) else { return [] }
         do {
-            // This list passes over the files of the cache without reading each.
+            // A model may have thousands of cached files. This call skips them, and an ordinary list reads them all.
             return try await read(as: caller) { try await $0.withListings(of: name, $1) }
                 .filter { !$0.isPartial && !$0.isDeleted }
         } catch let error as HoldfastError where error.code == .permissionDenied {

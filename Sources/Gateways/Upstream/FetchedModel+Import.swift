@@ -2,7 +2,7 @@ internal import Primitives
 internal import Holdfast
 internal import NIOCore
 
-// The last two steps of an import: the version, and then its ref.
+// An import ends with two steps. It publishes the version, and then it sets a ref to that version.
 extension FetchedModel {
     /// Publishes these files of a commit as a version. That moves no ref.
     func publish(_ files: [FileSource], of listing: Listing, allowIncomplete: Bool) async throws -> PushResult {

@@ -4,8 +4,8 @@ internal import Holdfast
 // Without the upstream, a ref serves one commit. It goes on to the upstream's newer commit once the cluster has all
 // files of that one, or has it for every path that the served commit has here. So whatever loads goes on loading.
 extension FetchedModel {
-    /// The holder of the commit that a revision serves without the upstream; nil if there is none. `latest`
-    /// stands in for a `main` whose commit the cache lacks.
+    /// Finds the version or the listing that a revision serves without the upstream; nil if there is none.
+    /// If the cache lacks the commit of `main`, this returns `latest`.
     func served(at revision: String, by record: MirrorRecord) async throws -> ModelVersion? {
         var commits: [String] = []
         if let ref = record.ref(for: revision) { commits = [try await servedCommit(of: ref), ref.commit] }

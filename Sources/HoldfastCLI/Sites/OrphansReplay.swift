@@ -209,7 +209,7 @@ struct ReplayDocument: Encodable {
     var modelsNotFreed: [String] = []
     /// Versions and refs about which a person must decide.
     var modelsUndecided: [String] = []
-    /// Refs that this site had changed, `latest` included.
+    /// How many refs this site has changed. `latest` counts as a ref.
     var aliases = 0
     /// Models that had no `latest`, and have got this site's.
     var aliasesMoved = 0

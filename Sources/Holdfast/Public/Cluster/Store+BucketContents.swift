@@ -87,7 +87,7 @@ public struct BucketImport: Codable, Sendable, Hashable {
     public var newLatest: [String]?
     /// The imported versions that were the source's `latest`, and whose models keep another one here.
     public var notLatest: [String]?
-    /// The names of the models that have got versions, and still have no `latest`.
+    /// The models that have no `latest` after the import, although it added versions to them.
     public var withoutLatest: [String]?
 }
 

@@ -110,7 +110,7 @@ extension Store {
         try await storedVersions(of: name).filter { $0.isPartial && !$0.isDeleted }
     }
 
-    /// The model that keeps the files of this name, and the commit.
+    /// Finds the model under which the cache keeps this name's files, and the commit that the reference means.
     private func cached(_ reference: ModelReference) async throws(HoldfastError) -> (name: String, commit: String) {
         let name = try await home(of: reference.name).fetched ?? reference.name
         return (name, try await commit(reference.version, of: name))

@@ -98,10 +98,12 @@ extension Store {
     /// version that was brought in counts by the time of its first push. Hub commits to other branches than `main` and
     /// imports of an upstream neither count nor go.
     ///
-    /// Versions that a ref names stay as well, and so do those that the next rollback of an alias returns to, those that
-    /// followers serve, and for up to six hours those that they are fetching. Unless `count` is 1, that includes the
-    /// next rollback of `latest`. If a node has just failed or started, the call waits up to 15 seconds for the
-    /// followers' reports.
+    /// A version also stays in these cases:
+    /// - A ref names it, or the next rollback of an alias returns to it.
+    /// - The next rollback of `latest` returns to it, and `count` is 2 or more.
+    /// - A follower serves it, or has been fetching it for up to six hours.
+    ///
+    /// If a node has just failed or started, the call waits up to 15 seconds for the followers' reports.
     ///
     /// - Parameter now: frees the bytes of these versions at once, and pulls of them may fail.
     ///   Versions that were deleted before keep their day. So do all while the other site cannot say what it serves.

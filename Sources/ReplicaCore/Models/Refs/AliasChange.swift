@@ -10,7 +10,7 @@ package struct AliasChange: Sendable, Hashable {
         case delete
         /// Makes a tag of this version.
         case tag(String)
-        /// Lets the followers of the alias fetch this version, and moves nothing.
+        /// Tells the alias's followers to fetch this version. The alias does not move.
         case prepare(String)
     }
 
